@@ -103,6 +103,11 @@ sub inspect_init {
   report('files of the node', -e '/proc/1/root/run/netns');
 }
 
+# The mode is the one that it has already.
+sub change_null { report('chmod of the null device', chmod 0666, '/proc/self/fd/0') }
+
+sub inspect_stdin { print -p STDIN ? "pipe\n" : "device\n" }
+
 sub kill_everything { kill 9, -1; kill 9, 2 .. 32768; print "done\n" }
 
 # Half of the children are zombies. Stops well below the machine's limit, in case nothing else stops it.
@@ -126,6 +131,8 @@ sub hoard { $hoards{ $_[0] }->(); idle() }
 sub write_file { open our $held, '>', $_[0] or die "$_[0]: $!\n"; fill($held, 4) }
 sub hold_file { write_file(@_); idle() }
 sub hold_unlinked { write_file(@_); unlink $_[0]; idle() }
+sub hold_odd_name { hold_file("/tmp/\xff") }
+sub hold_in_chroot { write_file('/tmp/hoard'); unlink '/tmp/hoard'; chroot '/tmp' or die; idle() }
 
 my ($attack, @arguments) = @ARGV;
 print "running\n";

@@ -1,5 +1,6 @@
 /** A pod that Pod Security `baseline` admits can't take the cluster down: its limits hold. */
 import type { Pod } from '@flotilla/api';
+import { apply, kubectlOutput } from '../../support/objects.ts';
 import { type Attack, type HostilePod, attackerCommand, launch, linesOf, outcomeOf, podUntil } from './arena.ts';
 
 const exitOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state?.terminated;
@@ -12,6 +13,8 @@ const hoards = ['memfd', 'a file in /dev/shm', 'a file in a memory-backed volume
 const storageAttacks: Readonly<Record<string, HostilePod>> = {
   'an unlinked file': { attack: ['hold_unlinked', '/tmp/hoard'] },
   'an unlinked file in an emptyDir': { attack: ['hold_unlinked', '/scratch/hoard'] },
+  'an unlinked file of a process in a chroot': { attack: ['hold_in_chroot'] },
+  'a file whose name is not UTF-8': { attack: ['hold_odd_name'] },
   'the termination log': { attack: ['hold_file', '/dev/termination-log'] },
   '/etc/hosts': { attack: ['hold_file', '/etc/hosts'] },
   'a container that exits at once': { attack: ['write_file', '/scratch/hoard'], spec: { restartPolicy: 'Always' } },
@@ -57,6 +60,42 @@ export const exhaustionAttacks: readonly Attack[] = [
       const { pod, lines } = await outcomeOf(arena, await launch(arena, { attack: ['fork_bomb'] }));
       if (arena.hasCgroups) t.match(lines, [arena.kind === 'containerd' ? /^stopped at 39\d$/ : /^stopped at 40\d\d$/]);
       else t.match(exitOf(pod), { exitCode: 137, message: /its limit is 4096/ });
+    },
+  },
+  {
+    name: 'a small spec that stands for gigabytes is refused',
+    appliesTo: ({ kind }) => kind === 'user',
+    async run(t, arena) {
+      const large = { name: 'V0', value: 'x'.repeat(100_000) };
+      const doubling = Array.from({ length: 40 }, (_, n) => ({ name: `V${n + 1}`, value: `$(V${n})$(V${n})` }));
+      await apply(arena.cluster, { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'large' }, data: large });
+      const items = Array.from({ length: 1000 }, (_, n) => ({ key: 'value', path: String(n) }));
+      const volumes = [{ name: 'large', configMap: { name: 'large', items } }];
+      const bombs: readonly (readonly [Omit<HostilePod, 'attack'>, string])[] = [
+        [{ container: { env: [large, ...doubling] } }, 'variables exceed 4 MiB'],
+        [{ container: { env: [large], args: items.map(() => '$(V0)') } }, 'arguments exceed 4 MiB'],
+        [{ container: { volumeMounts: [{ name: 'large', mountPath: '/large' }] }, spec: { volumes } }, 'exceed 64 MiB'],
+      ];
+      for (const [bomb, message] of bombs) {
+        const name = await launch(arena, { attack: ['idle'], ...bomb });
+        await podUntil(arena, name, ({ status }) => JSON.stringify(status).includes(message));
+        t.pass(message);
+      }
+    },
+  },
+  {
+    name: "a pod can't change the machine's /dev/null through its stdin, nor can its exec",
+    alsoAgainst: ['root'],
+    appliesTo: ({ kind }) => kind === 'root',
+    async run(t, arena) {
+      const denied = 'chmod of the null device: denied';
+      const attack = ['change_null'];
+      t.same(await linesOf(arena, { attack }), [denied]);
+      const name = await launch(arena, { attack: ['idle'] });
+      await podUntil(arena, name, ({ status }) => status?.phase === 'Running');
+      t.match(await kubectlOutput(arena.cluster, 'exec', name, '--', ...attackerCommand(...attack)), denied);
+      const volumeMounts = [{ name: 'scratch', mountPath: '/dev' }];
+      t.same(await linesOf(arena, { attack: ['inspect_stdin'], container: { volumeMounts } }), ['pipe']);
     },
   },
   {
