@@ -8,11 +8,11 @@ import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-n
  * /proc/1/net, so it has an empty root and an empty network.
  */
 const pause =
-  '$0 = "/pause"; $SIG{CHLD} = "IGNORE"; chroot "/run/pids/empty" or die; print "ready"; close STDOUT; sleep while 1';
+  '$0 = "/pause"; $SIG{CHLD} = "IGNORE"; chroot "/run/empty" or die; print "ready"; close STDOUT; sleep while 1';
 
 /** `unshare` bind-mounts the namespace on a file, as `ip netns` does. */
 const openScript = `set -e
-mkdir -p /run/pids/empty
+mkdir -p /run/pids /run/empty
 : > "/run/pids/$1"
 unshare --pid="/run/pids/$1" --net --fork --kill-child ${readOnlyPerl} -e '${pause}' </dev/null 2>/dev/null > "/run/pids/$1.ready" &
 echo $! > "/run/pids/$1.holder"
