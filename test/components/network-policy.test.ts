@@ -150,6 +150,8 @@ async function arrives({ sender, receiver }: Pair, python: string): Promise<bool
   return (await received()) !== before;
 }
 
+const sendForged = `s = socket(AF_INET, SOCK_DGRAM); s.setsockopt(SOL_IP, IP_TRANSPARENT, 1); s.bind(('${trustedAddress}', 0)); s.sendto(b'x', ('${receiverAddress}', 53))`;
+
 const trial = await tryClusterNamespaces();
 const skip = trial.works ? missingTools('nft') : `${trial.reason}; ${trial.remedy}`;
 if (trial.works) t.teardown(() => trial.namespaces.close());
@@ -185,7 +187,14 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
     const own = { apiVersion: 'v1', kind: 'Node', metadata: { name: `n${i}` }, spec } as const;
     await actor.follow({ what: 'apply', objects: { nodes: [own] } });
   }
+  const [sender, receiver] = [actors.get('p0-2'), actors.get('p0-3')];
+  assert(sender !== undefined && receiver !== undefined);
+  const canForge = async (): Promise<boolean> =>
+    !missingTools('python3') && (await arrives({ sender, receiver }, sendForged));
+  if (!missingTools('python3')) while (!(await canForge()));
   await startProxies();
+  while (await canForge());
+  t.notOk(await canForge(), 'a pod cannot forge its address even while there is no policy');
 
   // The same proxies go from one scene to the next, so the changes of the sets are tested too.
   const scenes = fc.sample(scene, { numRuns: rounds, seed, unbiased: true });
@@ -198,15 +207,12 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
 
   await t.test('odd packets are dropped too', { skip: missingTools('python3') }, async (t) => {
     const [drawn] = scenes.map(guarded);
-    const [sender, receiver] = [actors.get('p0-2'), actors.get('p0-3')];
-    if (!drawn || !sender || !receiver) throw new Error('there is no scene');
+    if (!drawn) throw new Error('there is no scene');
     await publish(drawn);
     t.same(await wrongPackets(actors, drawn), []);
     const short = `socket(AF_INET, SOCK_RAW, 253).sendto(b'', ('${receiverAddress}', 0))`;
     t.notOk(await arrives({ sender, receiver }, short), 'a packet that is too short to have a port');
-    const forged = `s = socket(AF_INET, SOCK_DGRAM); s.setsockopt(SOL_IP, IP_TRANSPARENT, 1); s.bind(('${trustedAddress}', 0))`;
-    const send = `s.sendto(b'x', ('${receiverAddress}', 53))`;
-    t.notOk(await arrives({ sender, receiver }, `${forged}; ${send}`), 'a packet from the address of another pod');
+    t.notOk(await arrives({ sender, receiver }, sendForged), 'a packet from the address of another pod');
   });
 
   await t.test(

@@ -41,14 +41,14 @@ export function keepPolicies(
     logger.warn('stale NetworkPolicy rules may still be in effect', { reason: messageOf(error) });
   });
 
-  let checkingSources: Promise<unknown> | undefined;
-  const checkSources = (): Promise<unknown> =>
-    Promise.all(families.map((family) => createSourceTable(family).apply([]))).catch((error: unknown) => {
-      logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: messageOf(error) });
-    });
+  // It does not wait for a policy: the limits of the egress know a pod by its address too.
+  const sourceTables = problem === undefined ? families.map(createSourceTable) : [];
+  const checkingSources = Promise.all(sourceTables.map((table) => table.apply([]))).catch((error: unknown) => {
+    logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: messageOf(error) });
+  });
 
   const settle = async (): Promise<void> => {
-    await Promise.all([begun, (checkingSources ??= checkSources())]);
+    await Promise.all([begun, checkingSources]);
     await Promise.all(others.map((informer) => informer.waitForSync(group.signal)));
     isScheduled = false;
     const [spaces, all, dns, own] = others;
