@@ -78,8 +78,8 @@ export const exhaustionAttacks: readonly Attack[] = [
       ];
       for (const [bomb, message] of bombs) {
         const name = await launch(arena, { attack: ['idle'], ...bomb });
-        await podUntil(arena, name, ({ status }) => JSON.stringify(status).includes(message));
-        t.pass(message);
+        const { status } = await podUntil(arena, name, (pod) => JSON.stringify(pod.status).includes(message));
+        t.equal(status?.phase, 'Pending', message);
       }
     },
   },
