@@ -26,7 +26,8 @@ packages/api/gen/fields.js: node_modules/.installed $(wildcard packages/api/scri
 	node packages/api/scripts/generate.js
 
 BUNDLE := packages/cli/dist/bundle
-BUNDLED := packages/*/dist packages/*/gen packages/*/package.json packages/*/src packages/cli/scripts package.json package-lock.json
+# The simulator is not bundled, and the dashboard is bundled from its sources.
+BUNDLED := $(filter-out %/simulator/dist %/dashboard/dist,$(addsuffix dist,$(wildcard packages/*/))) packages/*/gen packages/*/package.json packages/*/src packages/cli/scripts package.json package-lock.json
 # The first file that is newer than the bundle. Without a bundle it prints a complaint, which counts too.
 NEWER := find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/LICENSES.txt -print -quit 2>&1
 
