@@ -29,7 +29,7 @@ export function makeCgroup(directory: string): void {
   }
 }
 
-/** By default a cgroup gets the CPU time of one process, however many it has, and starves on a busy machine. */
+/** A cgroup normally gets the CPU time of one process, however many it has, and starves on a busy machine. */
 export function weighAsProcesses(directory: string, count: number): void {
   for (const [file, ofOne] of Object.entries({ 'cpu.shares': 1024, 'cpu.weight': 100 })) {
     if (existsSync(join(directory, file))) writeFileSync(join(directory, file), `${count * ofOne}`);

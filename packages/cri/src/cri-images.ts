@@ -43,7 +43,7 @@ export interface ImageServers {
   readonly tls: { readonly ca: string; readonly cert: string; readonly key: string };
 }
 
-/** Where to fetch an image instead of its registry. */
+/** A source of an image other than its registry. */
 export interface SharedSource {
   /** Digest of the image's manifest. */
   readonly digest: string;

@@ -1,4 +1,4 @@
-/** What a local cluster shares with one of machines: certificates that renew while it runs, and `node remove`. */
+/** The upkeep that a local cluster shares with one of machines: certificates that renew while it runs, and `node remove`. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';

@@ -1,4 +1,4 @@
-/** What `init` and `join` leave behind. */
+/** The cluster that `init` and `join` create. */
 import { nodes } from '@flotilla/api';
 import type { Test } from 'tap';
 import { type MachineCluster, isReady, membersOf, stateDirectory } from './machines.ts';

@@ -1,4 +1,4 @@
-/** What only real machines can show of a cluster's security. `packages/cluster/test/trust.test.ts` has the attacks on the API. */
+/** The security properties that need real machines. `packages/cluster/test/trust.test.ts` has the attacks on the API. */
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';

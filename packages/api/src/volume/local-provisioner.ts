@@ -5,7 +5,7 @@ export const localProvisioner = 'flotilla.dev/local-path';
 /** Names the provisioner that created a PersistentVolume, and so must delete it. */
 export const provisionedByAnnotation = 'pv.kubernetes.io/provisioned-by';
 
-/** Where each machine has a link to its own volume directory. So no PersistentVolume names a state directory. */
+/** The path of each machine's link to its own volume directory, so that no PersistentVolume names a state directory. */
 export const nodeVolumesPath = '/run/flotilla/volumes';
 /** The label of a PersistentVolume that is a directory of one node. Its value is the node's `kubernetes.io/hostname`. */
 export const volumeNodeLabel = 'flotilla.dev/volume-node';

@@ -20,7 +20,7 @@ export interface ImageFlags extends ClusterChoice {
   readonly registries?: string;
 }
 
-/** What a command needs besides its flags. */
+/** The dependencies of an image command. */
 export type ImageContext = Pick<MachineContext, 'env' | 'signal' | 'report'>;
 
 type MachineContext = Parameters<typeof shareImages>[0];

@@ -1,4 +1,4 @@
-/** What a supervisor first writes to `running.json`. */
+/** The initial content of `running.json`. */
 import { type ClusterInput, apiServersOf, apiUrl, clientEndpoints, storeTls } from '../plan/planning.ts';
 import { processIdentity } from '../state/process-identity.ts';
 import type { RunningCluster } from '../state/running-file.ts';

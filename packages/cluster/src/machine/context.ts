@@ -1,4 +1,4 @@
-/** What every command on a host is given, and how it waits. */
+/** The context of every command on a host, and how it waits. */
 import { type Clock, OperatingError, messageOf, sleep } from '@flotilla/base';
 import { type MachineRecord, readMachineRecord } from '../state/machine-record.ts';
 import type { StateDirectory } from '../state/state-directory.ts';

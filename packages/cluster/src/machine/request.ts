@@ -1,4 +1,4 @@
-/** What the user asks of `init` or `join`, and the record that follows from it once the machine has been checked. */
+/** The user's request to `init` or `join`, and the record that follows from it once the machine has been checked. */
 import { hostname } from 'node:os';
 import type { OpenedBackup } from '../backup/backup-file.ts';
 import type { JoinString } from '../trust/join-string.ts';

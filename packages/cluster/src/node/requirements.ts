@@ -1,4 +1,4 @@
-/** What the node of a host needs from its machine. */
+/** The ports and programs that the node of a host needs. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -6,7 +6,7 @@ import { type StateDirectory, replaceFile } from './state-directory.ts';
 /** Raise it when an older Flotilla would misread the state directory. */
 const format = 1;
 
-/** What all machines of a cluster must agree on. It never changes after `init`. */
+/** The settings that all machines of a cluster share. They never change after `init`. */
 export interface ClusterSettings {
   readonly podCidr: string;
   readonly serviceCidr: string;

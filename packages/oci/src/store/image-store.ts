@@ -41,7 +41,7 @@ export interface LayerSummary {
   readonly bytes: number;
   /** Whether the file system accepted the whiteouts, by which an overlay knows what a layer hides. */
   readonly canOverlay: boolean;
-  /** What the files looked like when they were unpacked. Absent in the layers of earlier versions. */
+  /** A summary of the files as they were unpacked. Absent in the layers of earlier versions. */
   readonly fingerprint?: string;
 }
 
