@@ -54,10 +54,13 @@ export function websocketChannels(socket: WebSocket, wanted: WantedStreams): Com
   const first = wanted.stdout ? channel.stdout : wanted.stderr ? channel.stderr : channel.error;
   socket.send(Buffer.of(first), { binary: true });
 
+  const stdout = wanted.stdout ? output(channel.stdout) : undefined;
+  const stderr = wanted.stderr ? output(channel.stderr) : undefined;
+
   return {
     stdin,
-    stdout: wanted.stdout ? output(channel.stdout) : undefined,
-    stderr: wanted.stderr ? output(channel.stderr) : undefined,
+    stdout,
+    stderr,
     onResize(listener) {
       resized = listener;
       if (size) listener(size);
@@ -65,8 +68,12 @@ export function websocketChannels(socket: WebSocket, wanted: WantedStreams): Com
     finish(status) {
       const isPlain = socket.protocol === 'channel.k8s.io' || socket.protocol === '';
       const text = isPlain ? (status.status === 'Success' ? '' : (status.message ?? '')) : JSON.stringify(status);
-      if (text !== '') socket.send(Buffer.concat([Buffer.of(channel.error), Buffer.from(text)]), { binary: true });
-      socket.close(1000);
+      // The program's last output may still be queued in these streams.
+      const flushed = [stdout, stderr].map((stream) => new Promise((done) => stream?.end(done) ?? done(undefined)));
+      void Promise.all(flushed).then(() => {
+        if (text !== '') socket.send(Buffer.concat([Buffer.of(channel.error), Buffer.from(text)]), { binary: true });
+        socket.close(1000);
+      });
     },
     signal: gone.signal,
   };
