@@ -1,5 +1,6 @@
-/** Every rule of this folder, on each runtime that can: one cluster a runtime. */
+/** Every rule of this folder, on each runtime that can: one cluster a runtime. The small size has all only on the default runtime. */
 import t from 'tap';
+import { sampled } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import { testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
@@ -32,7 +33,7 @@ for (const runtime of ['process', 'sandbox', 'containerd'] as const) {
         : { cluster: await startCluster(t, { ...smallCluster, runtime }), image: 'none' };
     const own = rules.filter(({ name, on }) => (on?.includes(runtime) ?? true) && new RegExp(chosenRule).test(name));
     await Promise.all(
-      own.map((rule) =>
+      (runtime === 'sandbox' || chosenRule !== '' ? own : sampled(own, 2)).map((rule) =>
         t.test(rule.name, { buffered: true }, (t) => checkRule(t, rule, { ...bench, kubectl: 'kubectl' })),
       ),
     );
