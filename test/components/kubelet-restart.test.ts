@@ -80,7 +80,7 @@ function openService(t: Test, nodeName: string, own: Flags) {
     slice,
     /** @returns a function that sends SIGTERM to the kubelet, and then kills what is left in the unit */
     start(more: Flags = {}) {
-      createCgroup(unit);
+      for (const cgroup of [slice, unit]) createCgroup(cgroup);
       const flags = Object.entries({ ...common, ...more }).map(([flag, value]) => `--${flag}=${value}`);
       const enter = cgroupJoinFiles(unit).map((path) => `echo 0 > ${path}; `);
       const argv = ['setpriv', '--pdeathsig', 'KILL', process.execPath, flotillaCommand, 'kubelet', ...flags];

@@ -148,6 +148,7 @@ export function openMemoryRuntime({ clock, runMs, exitCode }: MemoryRuntimeOptio
     },
     streaming: { exec: nobody, attach: nobody, dialPod: nobody },
     fileOwners: undefined,
+    hasProgram: () => true,
     podsHaveOwnPorts: true,
     ignores: [],
     rejects: [],
