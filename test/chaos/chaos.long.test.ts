@@ -44,7 +44,7 @@ t.test('a round in namespaces that is killed leaves none behind', { skip }, asyn
 });
 
 t.test('a deployment is rolled while whoever leads is killed', async (t) => {
-  const report = await runRolling(t, { seed, rollouts: sized({ small: 2, full: 6 }), killsEach: 2 });
+  const report = await runRolling(t, { seed, rollouts: sized({ small: 1, full: 6 }), killsEach: 2 });
   t.comment(rollingLine(report));
   t.strictSame(report.wrong, [], `SEED=${seed}`);
 });

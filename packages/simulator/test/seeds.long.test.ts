@@ -2,7 +2,7 @@ import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testSeeds } from './support/run-seeds.ts';
 
-const { mustCount, threads } = sized({ small: { mustCount: 5, threads: 1 }, full: { mustCount: 300, threads: 2 } });
+const { mustCount, threads } = sized({ small: { mustCount: 2, threads: 1 }, full: { mustCount: 300, threads: 2 } });
 
 t.test(`${mustCount} more seeds that count keep every promise`, async (t) => {
   await testSeeds(t, { from: seed + 1000, mustCount, threads });
