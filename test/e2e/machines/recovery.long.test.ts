@@ -1,8 +1,31 @@
-import t from 'tap';
+/** The small size has one server. Old servers that return, and workers that find their way back, need the full size. */
+import { sized } from '@flotilla/base/test/support/test-run';
+import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { startMachineCluster } from './machines.ts';
+import { startMachine, startMachineCluster } from './machines.ts';
 import { testRecovery } from './recovery.ts';
 
-void t.test('day two, and disasters', { skip: hostsMissing() }, async (t) => {
-  await testRecovery(t, await startMachineCluster(await openHosts(t)));
-});
+async function testOneServer(t: Test): Promise<void> {
+  const host = await (await openHosts(t)).add('a');
+  await startMachine(host, 'init').ready();
+  const marks = (): Promise<string> => host.sh('flotilla get namespaces | grep -o ^mark-. | xargs');
+  const mark = (name: string): Promise<string> =>
+    host.sh('echo "{apiVersion: v1, kind: Namespace, metadata: {name: $1}}" | flotilla apply -f -', name);
+  await mark('mark-1');
+  await host.sh('echo secret >/run/passphrase; flotilla backup /run/backup </run/passphrase');
+  await mark('mark-2');
+
+  await host.start(['flotilla', 'recover', '--force', '--foreground']).printed(/^The cluster is recovered/m);
+  t.equal(await marks(), 'mark-1 mark-2', 'a recovery keeps all that the server had');
+
+  await host.sh('flotilla leave --force');
+  await startMachine(host, 'restore', '/run/backup', '--passphrase-file=/run/passphrase').ready();
+  t.equal(await marks(), 'mark-1', 'a restore brings back what the backup has');
+  t.match(await host.sh('flotilla status'), /^All is well[^]*voter +leader/);
+}
+
+void t.test(
+  'day two, and disasters',
+  { skip: hostsMissing() },
+  sized({ small: testOneServer, full: async (t) => testRecovery(t, await startMachineCluster(await openHosts(t))) }),
+);
