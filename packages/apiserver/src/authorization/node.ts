@@ -94,6 +94,7 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
     (node, { namespace, name }) => named(node, namespace, (_, { spec }) => spec.serviceAccountName === name),
     { subresource: 'token' },
   );
+  const namespaceOfPod = single(['get'], (node, { name }) => named(node, name, () => true));
   const claim = single(['get'], claims);
   const claimStatus = single(['update', 'patch'], claims, { subresource: 'status' });
   const selects = ({ fieldSelector = [] }: ResourceAttributes, label: string, node: string): boolean =>
@@ -109,7 +110,7 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
       named(node, namespace, (names) => names.configMaps.has(name)),
     ),
     // Beyond Kubernetes: our kubelet needs the Pod Security level before it runs a host program.
-    namespaces: single(['get'], (node, { name }) => named(node, name, () => true)),
+    namespaces: (node, at) => (at.verb === 'get' ? namespaceOfPod(node, at) : unknown),
     persistentvolumeclaims: (node, at) => (at.subresource === 'status' ? claimStatus : claim)(node, at),
     persistentvolumes: single(['get'], (node, { name }) => mounts(node, found(persistentVolumes, name))),
     'resourceclaims.resource.k8s.io': single(['get'], (node, { namespace, name }) =>
