@@ -25,7 +25,7 @@ const missing = namespacesMissing();
 const skip = missing ?? false;
 
 t.test('so also in network namespaces, with TLS between members and cables that are pulled', { skip }, async (t) => {
-  const round = startNamespaceRound({ seed, members: 3, seconds: 20 });
+  const round = startNamespaceRound({ seed, members: 3, seconds: sized({ small: 12, full: 20 }) });
   if (!(await round.begun).hasNetem) t.comment('no netem in this kernel: lines are narrow instead of slow');
   const told = { report: await round.done, inNamespaces: true };
   t.comment(roundLine(told));

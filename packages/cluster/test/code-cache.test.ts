@@ -115,7 +115,7 @@ t.test('each command keeps code of its own', async (t) => {
 });
 
 t.test('the scripts of the bundle', async (t) => {
-  const scripts = (await readdir(bundle)).filter((name) => /(-process|-script|^program)[.]cjs$/.test(name));
+  const scripts = (await readdir(bundle)).filter((name) => /((?<!^log)-process|-script|^program)[.]cjs$/.test(name));
   t.equal(scripts.length, 11);
   for (const name of scripts) {
     const text = await readFile(join(bundle, name), 'latin1');

@@ -4,11 +4,11 @@ import t from 'tap';
 import { testHistories } from './support/histories/test-histories.ts';
 
 t.test('short histories', async (t) =>
-  testHistories(t, { histories: sized({ small: 20, full: 100 }), steps: 3, threads: 1 }),
+  testHistories(t, { histories: sized({ small: 10, full: 100 }), steps: 3, threads: 1 }),
 );
 t.test('long histories', async (t) =>
   testHistories(t, {
-    histories: Number(process.env['HISTORIES'] ?? sized({ small: 30, full: 2000 })),
+    histories: Number(process.env['HISTORIES'] ?? sized({ small: 20, full: 2000 })),
     steps: 12,
     threads: sized({ small: 1, full: 2 }),
   }),

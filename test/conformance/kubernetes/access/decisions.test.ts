@@ -49,10 +49,11 @@ const controllers = [...new Set(rows.filter(({ namespace }) => namespace === '')
   (subject) => subject.includes(':kube-system:') && !subject.endsWith(':kube-dns'),
 );
 
-/** All rights beyond those in Kubernetes: for our own elections, and because all controllers run under one name. */
+/** All rights beyond those in Kubernetes: for our own elections, for rebalancing, and because all controllers run under one name. */
 function isExtra({ subject, thing }: Cell, verb: string): boolean {
   if (subject !== `user ${manager}` && subject !== `user ${scheduler}`) return false;
   if (thing === '/flotilla/elections') return verb === 'get' || verb === 'lease';
+  if (subject === `user ${manager}` && thing === 'pods/eviction' && verb === 'create') return true;
   // A second scheduler has an election of its own, whose name begins like the first one's.
   if (thing.startsWith(`/flotilla/elections/${subject.replace('user system:', '')}`)) return verb === 'campaign';
   return (
