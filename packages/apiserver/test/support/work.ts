@@ -1,6 +1,7 @@
 /**
- * Counts what code does, in numbers that no other load of the machine changes: how often each block of our code runs, the items of
- * long lists that built-in methods and spreads walk, and the bytes that are allocated. V8's inspector counts the first and the last.
+ * Counts what code does, in numbers that no other load of the machine changes: how often each of our functions runs its busiest block,
+ * the items of long lists that built-in methods and spreads walk, and the bytes that are allocated. V8's inspector counts the first and
+ * the last.
  */
 import { type HeapProfiler, type Profiler, Session } from 'node:inspector';
 
@@ -41,7 +42,9 @@ function fileOf(url: string): string {
 function countBlocks(scripts: readonly Profiler.ScriptCoverage[], add: (key: string, count: number) => void): void {
   for (const { url, functions } of scripts.filter((script) => isOurs(script.url))) {
     for (const { functionName, ranges } of functions) {
-      for (const { startOffset, count } of ranges) add(`runs ${fileOf(url)} ${functionName}@${startOffset}`, count);
+      // V8 leaves out a block that ran as often as the one around it, so only the busiest block is comparable between two runs.
+      const count = ranges.reduce((most, range) => Math.max(most, range.count), 0);
+      add(`runs ${fileOf(url)} ${functionName}@${ranges[0]?.startOffset}`, count);
     }
   }
 }
