@@ -43,11 +43,12 @@ function preloads(source: string): readonly string[] {
   return modules.flatMap((name) => ['--import', new URL(name, import.meta.url).href]);
 }
 
-/** containerd's CNI plugins add links and routes, and turn on forwarding. None of that may reach the machine's network. */
+/** containerd's CNI plugins add links and routes, turn on forwarding, and cache their results. None of that may reach the machine. */
 function isolation(source: string): readonly string[] {
   const isNeeded =
     process.getuid?.() === 0 && /containerd-(bench|cluster)/.test(readFileSync(resolve(root, source), 'utf8'));
-  return isNeeded ? ['unshare', '--net', 'sh', '-c', 'PATH=$PATH:/usr/sbin ip link set lo up; exec "$@"', 'sh'] : [];
+  const script = 'PATH=$PATH:/usr/sbin ip link set lo up; mount --mkdir -t tmpfs none /var/lib/cni; exec "$@"';
+  return isNeeded ? ['unshare', '--net', '--mount', 'sh', '-ec', script, 'sh'] : [];
 }
 
 /** Returns a function that gives Node's last arguments for a test. */

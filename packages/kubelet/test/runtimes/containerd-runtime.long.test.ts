@@ -163,6 +163,18 @@ t.test('a link in the place of a subPath does not lead its mount elsewhere', wit
   test.same(readdirSync(place('moved')), ['word']);
 });
 
+t.test('a pod whose CNI cache a power loss has emptied can be stopped', withContainerd, async (test) => {
+  const runtime = await compliance.open();
+  test.teardown(() => runtime.close());
+  const bench = createBench(compliance, runtime);
+  const id = await bench.runPod();
+  const results = '/var/lib/cni/results';
+  const cached = readdirSync(results).filter((name) => name.includes(id));
+  test.not(cached.length, 0);
+  for (const name of cached) writeFileSync(join(results, name), '');
+  await test.resolves(bench.runtime.stopPodSandbox({ pod_sandbox_id: id }));
+});
+
 t.test('a containerd that was killed comes back to its pods, and the kubelet to it', withContainerd, async (test) => {
   const bench = await openContainerdKubelet(test);
   await bench.createPod('steady', { containers: [container(testImage)] });

@@ -17,6 +17,7 @@ import { ContainerWatch } from './container-watch.ts';
 import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
 import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
 import { podCgroupOf } from './pod-cgroups.ts';
+import { stopSandbox } from './stop-sandbox.ts';
 import type { SubPathPins } from './sub-path-pins.ts';
 import { containerConfigToWire, containerFilterToWire, sandboxConfigToWire, sandboxFilterToWire } from './to-wire.ts';
 
@@ -67,8 +68,8 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
     endings.set(id, ending);
     return ending;
   };
-  const stopSandbox = async (id: string): Promise<void> => {
-    await failed(unlessGone(runtime.StopPodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
+  const tearDown = async (id: string): Promise<void> => {
+    await stopSandbox(client, id);
     watch.announce();
     for (const { metadata } of (await service.listPodSandbox({ filter: { id } })).items)
       removeCgroup(podCgroupOf(metadata));
@@ -103,12 +104,12 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       limitPod(cgroup, config, podMaxPids);
       return sandbox;
     },
-    stopPodSandbox: ({ pod_sandbox_id: id }) => endings.get(id) ?? end(id, () => stopSandbox(id)),
+    stopPodSandbox: ({ pod_sandbox_id: id }) => endings.get(id) ?? end(id, () => tearDown(id)),
     async removePodSandbox({ pod_sandbox_id: id }) {
       // The caller of a failed call gets its error.
       while (endings.has(id)) await endings.get(id)?.catch(() => undefined);
       await end(id, async () => {
-        await stopSandbox(id);
+        await tearDown(id);
         await failed(unlessGone(runtime.RemovePodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
       });
     },

@@ -32,11 +32,12 @@ export async function checkContainerd(endpoint: string): Promise<string | undefi
 /** Stops and removes all pods that containerd runs for a kubelet, as `kubeadm reset` does. */
 export async function endContainerdPods(endpoint: string): Promise<void> {
   const { failed, openCriClient } = await import('./cri-client.ts');
+  const { stopSandbox } = await import('./stop-sandbox.ts');
   const client = openCriClient(endpoint);
   try {
     const { items } = await failed(client.runtime.ListPodSandbox({}), 'RUNTIME_FAILED');
-    for (const { id = null } of items) {
-      await failed(client.runtime.StopPodSandbox({ pod_sandbox_id: id }), 'RUNTIME_FAILED');
+    for (const id of items.map((item) => item.id ?? '')) {
+      await stopSandbox(client, id);
       await failed(client.runtime.RemovePodSandbox({ pod_sandbox_id: id }), 'RUNTIME_FAILED');
     }
   } finally {
