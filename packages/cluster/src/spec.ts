@@ -154,6 +154,8 @@ export interface Timings {
   readonly podEvictionSeconds: number;
   /** The same for a node that reports that it is not ready, as while its runtime restarts. Default: `podEvictionSeconds`. */
   readonly notReadyEvictionSeconds?: number;
+  /** How long a node keeps a pressure condition, and so takes no pods, after the shortage has ended. Default: the kubelet's 300. */
+  readonly pressureTransitionSeconds?: number;
   /** Grace period of pods when their kubelet shuts down. */
   readonly shutdownGraceSeconds: number;
 }

@@ -25,6 +25,7 @@ export const machineTimings: Timings = {
   monitorGraceSeconds: 9,
   podEvictionSeconds: 0,
   notReadyEvictionSeconds: 60,
+  pressureTransitionSeconds: 30,
   shutdownGraceSeconds: 0,
 };
 

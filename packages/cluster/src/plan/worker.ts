@@ -40,7 +40,7 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
   const { name, address, worker } = machine;
   if (!worker || !spec.runtime) return [];
   const { keepPods } = spec.runtime;
-  const { shutdownGraceSeconds, monitorGraceSeconds } = spec.timings;
+  const { shutdownGraceSeconds, monitorGraceSeconds, pressureTransitionSeconds = 300 } = spec.timings;
   const options: KubeletOptions = {
     kubeconfig: kubeconfigOf(input, nodeIdentity(name)),
     'hostname-override': name,
@@ -53,6 +53,7 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
     'shutdown-grace-period-critical-pods': `${Math.floor(shutdownGraceSeconds / 3)}s`,
     // A laptop's disk may be nearly full for months, so a threshold in percent would evict pods needlessly.
     'eviction-hard': ['memory.available<100Mi', 'nodefs.available<100Mi'],
+    'eviction-pressure-transition-period': `${pressureTransitionSeconds}s`,
     'node-lease-duration-seconds': monitorGraceSeconds,
     address,
     port: worker.kubeletPort,
