@@ -91,11 +91,9 @@ export class Workload {
     const problems = [
       ...(calmSinceMs < healedMs ? ['the faults have only just ended'] : []),
       ...this.writers.stalledSince(calmSinceMs).map((writer) => `no write of ${writer} is acknowledged`),
-      ...new Set(
-        this.load.failures
-          .filter(({ atMs }) => atMs > calmSinceMs - calmMs)
-          .map(({ address }) => `requests to ${address} fail`),
-      ),
+      ...this.load.failures
+        .filter(({ atMs }) => atMs > calmSinceMs - calmMs)
+        .map(({ address, reason }) => `a request to ${address} failed: ${reason}`),
     ];
     try {
       problems.push(...(await this.#unsettledObjects()));
@@ -121,10 +119,9 @@ export class Workload {
       ),
     );
     for (const [app, count] of Object.entries(replicas)) {
-      const [own, ready] = [
-        all.items.filter(({ metadata }) => metadata.labels?.['app'] === app),
-        await readyPods(api, app),
-      ];
+      // A Deployment's evicted pod stays as Failed, as in Kubernetes.
+      const own = all.items.filter((pod) => pod.metadata.labels?.['app'] === app && pod.status?.reason !== 'Evicted');
+      const ready = await readyPods(api, app);
       if (own.length !== count || ready.length !== count)
         problems.push(`${app} has ${ready.length} of ${count} pods ready: ${own.map(podText).join(', ')}`);
     }

@@ -46,9 +46,10 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
     for (; !signal.aborted; await delay(pauseMs)) {
       if (round === undefined) continue;
       const [configMap, key] = [`round-${round}-${writer}`, `k${count++}`];
-      const revision = await patchData(api, configMap, { [key]: '' }).catch(() => undefined);
-      if (revision === undefined) continue;
-      writes.push({ configMap, key, revision, atMs: performance.now() });
+      // A write that fails promises nothing. A writer that keeps failing is reported as stalled.
+      const [result] = await Promise.allSettled([patchData(api, configMap, { [key]: '' })]);
+      if (result.status === 'rejected') continue;
+      writes.push({ configMap, key, revision: result.value, atMs: performance.now() });
       lastAcknowledgedMs.set(writer, performance.now());
     }
   };

@@ -1,12 +1,12 @@
 /** Requests from outside the cluster to the LoadBalancer of `web`, each on a new connection. */
 import { get } from 'node:http';
-import { timeoutSignal } from '@flotilla/base';
+import { messageOf, timeoutSignal } from '@flotilla/base';
 import type { Hosts } from '../../hosts/hosts.ts';
 import { webPort } from './web-workload.ts';
 
 export interface HttpLoad {
   /** The requests that had no answer within a second. `atMs` is when they began, by `performance.now()`. */
-  readonly failures: readonly { readonly address: string; readonly atMs: number }[];
+  readonly failures: readonly { readonly address: string; readonly atMs: number; readonly reason: string }[];
   requests(): number;
   /** Resolves when the last request has ended. */
   stop(): Promise<void>;
@@ -32,7 +32,7 @@ export function startHttpLoad(
   const timer = setInterval(() => {
     const atMs = performance.now();
     for (const address of addresses) {
-      const request = ask(address).catch(() => failures.push({ address, atMs }));
+      const request = ask(address).catch((error: unknown) => failures.push({ address, atMs, reason: messageOf(error) }));
       pending.add(request);
       void request.then(() => pending.delete(request));
       requests++;
