@@ -32,7 +32,9 @@ export function startHttpLoad(
   const timer = setInterval(() => {
     const atMs = performance.now();
     for (const address of addresses) {
-      const request = ask(address).catch((error: unknown) => failures.push({ address, atMs, reason: messageOf(error) }));
+      const request = ask(address).catch((error: unknown) =>
+        failures.push({ address, atMs, reason: messageOf(error) }),
+      );
       pending.add(request);
       void request.then(() => pending.delete(request));
       requests++;

@@ -33,8 +33,9 @@ export async function cleanMachine(
 
 async function removeContainerdPods(endpoint: string, report: MachineContext['report']): Promise<void> {
   const problem = await checkContainerd(endpoint);
-  if (problem === undefined) await endContainerdPods(endpoint);
-  else report(`its pods were not removed, because ${problem}`);
+  if (problem !== undefined) return report(`its pods were not removed, because ${problem}`);
+  for (const error of await endContainerdPods(endpoint))
+    report(`a pod is left in containerd (\`crictl rmp\` removes it): ${error}`);
 }
 
 /** A volume may be a bind mount of the user's files, which must not be deleted through it. */

@@ -7,6 +7,8 @@
 import { chmodSync, existsSync, rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
 import { OperatingError, messageOf, syncDirectory } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { toolEnvironment } from '@flotilla/linux';
 import { learnersDue, listMembers, markCandidate } from '../components/host/membership/members.ts';
 import { faultTolerance } from '../components/host/membership/voters.ts';
 import { checkPodNetwork } from '../node/pod-network.ts';
@@ -176,10 +178,17 @@ async function complete(options: SetUpOptions): Promise<void> {
     const patch = ({ api }: ClusterClients) => api.resource(nodes).patch({ name: record.nodeName }, label, { signal });
     await waitUntil(options, async () => void (await withClients(options, record, patch)));
   }
+  await syncFileSystems(state.root, '/etc');
   signal.throwIfAborted();
   writeMachineRecord(state, { ...record, isComplete: true, initialCluster: resumedCluster(record) });
   await syncDirectory(state.root);
   rmSync(claimFile, { force: true });
+}
+
+/** Certificates, the unit's link and the CNI configuration are written unsynced, and `leave` needs them after a power loss too. */
+async function syncFileSystems(...paths: readonly string[]): Promise<void> {
+  const { code, stderr } = await runProgram(['sync', '-f', ...paths], { env: toolEnvironment() });
+  if (code !== 0) throw new OperatingError('SYNC_FAILED', stderr.trim());
 }
 
 /** The machine is part of the cluster by now, and promotes its member without this command. */

@@ -29,17 +29,22 @@ export async function checkContainerd(endpoint: string): Promise<string | undefi
   }
 }
 
-/** Stops and removes all pods that containerd runs for a kubelet, as `kubeadm reset` does. */
-export async function endContainerdPods(endpoint: string): Promise<void> {
+/**
+ * Stops and removes all pods that containerd runs for a kubelet. As with `kubeadm reset`, one that fails does not spare the others.
+ * @returns the error of each pod that is left
+ */
+export async function endContainerdPods(endpoint: string): Promise<readonly string[]> {
   const { failed, openCriClient } = await import('./cri-client.ts');
   const { stopSandbox } = await import('./stop-sandbox.ts');
   const client = openCriClient(endpoint);
+  const remove = async (id: string): Promise<void> => {
+    await stopSandbox(client, id);
+    await client.runtime.RemovePodSandbox({ pod_sandbox_id: id });
+  };
   try {
     const { items } = await failed(client.runtime.ListPodSandbox({}), 'RUNTIME_FAILED');
-    for (const id of items.map((item) => item.id ?? '')) {
-      await stopSandbox(client, id);
-      await failed(client.runtime.RemovePodSandbox({ pod_sandbox_id: id }), 'RUNTIME_FAILED');
-    }
+    const results = await Promise.allSettled(items.map(({ id }) => remove(id ?? '')));
+    return results.flatMap((result) => (result.status === 'rejected' ? messageOf(result.reason) : []));
   } finally {
     client.close();
   }
