@@ -32,7 +32,8 @@ const { SIZE, SEED } = sizeAndSeed(suite, process.env);
 const settings = `SIZE=${SIZE} SEED=${SEED}`;
 // On a machine without a kubectl, tests find the one from `make tools`.
 const PATH = [process.env['PATH'], join(programPath('kubernetes'), 'bin')].join(delimiter);
-const env = { ...process.env, SIZE, SEED, PATH };
+// Without GOGC, kubectl spends a third of its CPU time collecting garbage while it starts.
+const env = { ...process.env, SIZE, SEED, PATH, GOGC: '800' };
 const slowdown = new Slowdown();
 const interruption = new AbortController();
 const results: FileResult[] = [];

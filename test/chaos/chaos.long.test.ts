@@ -11,7 +11,7 @@ import { failureLines, rollingLine, roundLine } from './table.ts';
 t.test('whatever befalls the members, clients see one history, and lose nothing', async (t) => {
   let decided = 0;
   // No minutes means one round.
-  for await (const round of runRounds({ minutes: sized({ small: 0, full: 5 }), seed })) {
+  for await (const round of runRounds({ ...sized({ small: { minutes: 0, seconds: 12 }, full: { minutes: 5 } }), seed })) {
     const { report } = round;
     t.comment(roundLine(round));
     t.strictSame(failureLines(round), []);
@@ -25,7 +25,7 @@ const missing = namespacesMissing();
 const skip = missing ?? false;
 
 t.test('so also in network namespaces, with TLS between members and cables that are pulled', { skip }, async (t) => {
-  const round = startNamespaceRound({ seed, members: 3, seconds: sized({ small: 12, full: 20 }) });
+  const round = startNamespaceRound({ seed, members: 3, seconds: sized({ small: 8, full: 20 }) });
   if (!(await round.begun).hasNetem) t.comment('no netem in this kernel: lines are narrow instead of slow');
   const told = { report: await round.done, inNamespaces: true };
   t.comment(roundLine(told));

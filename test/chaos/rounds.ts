@@ -6,10 +6,10 @@ import { startNamespaceRound } from './namespaces.ts';
 import { ProxyNetwork } from './network/proxy-network.ts';
 import { type RoundOptions, type RoundReport, runRound } from './round.ts';
 
-const roundSeconds = 30;
-
 export interface RoundsOptions {
   readonly minutes: number;
+  /** The length of a round. Default: 30. */
+  readonly seconds?: number;
   /** The seed of the first round. Each next round takes the next one. */
   readonly seed: number;
   /** Default: three, and every third time five. */
@@ -27,12 +27,12 @@ export interface Round {
 
 /** At least one round. */
 export async function* runRounds(options: RoundsOptions): AsyncGenerator<Round, void> {
-  const { minutes, seed, wanted } = options;
+  const { minutes, seconds = 30, seed, wanted } = options;
   const endMs = performance.now() + minutes * 60_000;
   for (let round = 0; round === 0 || performance.now() < endMs; round++) {
     const members = options.members ?? (round % 3 === 2 ? 5 : 3);
     const inNamespaces = options.inNamespaces?.(round) ?? false;
-    const one = { seed: seed + round, members, seconds: roundSeconds, wanted };
+    const one = { seed: seed + round, members, seconds, wanted };
     const report = await withScope((scope) =>
       inNamespaces ? runInNamespaces(scope, one) : runRound(scope, one, new ProxyNetwork()),
     );

@@ -5,6 +5,7 @@
 import { cp, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
+import { sampled } from '@flotilla/base/test/support/test-run';
 import {
   type MemberPlan,
   type MemberProcess,
@@ -95,7 +96,7 @@ export async function damagedMembersComeBack(t: Test, past: Past): Promise<void>
   const { victim, clients } = stage;
   const counts = { started: 0, refused: 0 };
   const kinds = (await kindsOfFiles(victim.dataDir)).length;
-  for (let turn = 0; turn < 2 * kinds; turn++) {
+  for (const turn of sampled(Array.from({ length: 2 * kinds }, (_, turn) => turn), 3)) {
     await stop(stage, turn % 4 < 2 ? 'SIGTERM' : 'SIGKILL');
     await save(stage);
     // Named anew: each start may have replaced files.

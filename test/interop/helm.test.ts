@@ -37,8 +37,10 @@ async function startHelm(t: Test): Promise<Helm> {
   };
 }
 
-t.test('a release is installed, upgraded, tested, rolled back and removed', { skip }, async (t) => {
+t.test('Helm', { skip }, async (t) => {
   const { cluster, run } = await startHelm(t);
+
+await t.test('a release is installed, upgraded, tested, rolled back and removed', async (t) => {
   const replicas = async (): Promise<string> => {
     await cluster.kubectl('rollout', 'status', 'deploy/one');
     const path = 'jsonpath={.spec.replicas} {.status.readyReplicas}';
@@ -59,16 +61,14 @@ t.test('a release is installed, upgraded, tested, rolled back and removed', { sk
   t.equal(left.stdout.replace('service/kubernetes\n', ''), '');
 });
 
-t.test('a chart as `helm create` makes it is taken', { skip }, async (t) => {
-  const { run } = await startHelm(t);
+await t.test('a chart as `helm create` makes it is taken', async (t) => {
   t.match(await run('create', 'made'), { code: 0 });
   const values = 'autoscaling.enabled=true,ingress.enabled=true';
   t.match(await run('install', 'made', './made', '--set', values), { code: 0, stdout: /STATUS: deployed/ });
   t.match(await run('uninstall', 'made'), { code: 0, stdout: /uninstalled/ });
 });
 
-t.test('a chart brings its own kind and an object of it', { skip }, async (t) => {
-  const { cluster, run } = await startHelm(t);
+await t.test('a chart brings its own kind and an object of it', async (t) => {
   const specOf = async (): Promise<string> =>
     (await cluster.kubectl('get', 'gadget/one', '-o', 'jsonpath={.spec.size} {.spec.colour}')).stdout;
 
@@ -80,4 +80,5 @@ t.test('a chart brings its own kind and an object of it', { skip }, async (t) =>
   t.match(refused, { code: 1, stderr: /spec.size in body should be greater than or equal to 1/ });
   t.match(await run('uninstall', 'one'), { code: 0, stdout: /release "one" uninstalled/ });
   t.equal((await cluster.kubectl('get', 'gadgets', '-o', 'name')).stdout, '', 'Helm keeps definitions');
+});
 });

@@ -56,8 +56,7 @@ async function preparePrograms(sources: readonly string[]): Promise<(source: str
   if (sources.length === 1) return (source) => ['--enable-source-maps', join(root, compiled(source))];
   const directory = mkdtempSync(join(root, 'dist-test', 'joined-'));
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
-  // A long test gains little by being joined.
-  const joined = await joinTests(sources.filter((source) => !isLong(source)).map(compiled), { root, directory });
+  const joined = await joinTests(sources.map(compiled), { root, directory });
   return (source) => [join(joined.has(compiled(source)) ? directory : root, compiled(source))];
 }
 

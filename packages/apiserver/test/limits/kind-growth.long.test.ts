@@ -5,4 +5,4 @@ import { kinds } from '@flotilla/api';
 import { sampled } from '@flotilla/base/test/support/test-run';
 import { testGrowth } from '../support/kind-growth.ts';
 
-testGrowth(sampled(kinds, 12));
+testGrowth(sampled(kinds, 24));

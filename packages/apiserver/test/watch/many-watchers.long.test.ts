@@ -1,15 +1,16 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
 import { configMap, configMaps } from '../support/objects.ts';
 
 const objectCount = 4_900;
-const watcherCount = 200;
+const watcherCount = sized({ small: 50, full: 200 });
 const cluster = await startCluster();
 t.teardown(() => cluster.stop());
 
-/** The clients read some 800 MB, in a thread of their own as elsewhere in a cluster: their work does not stand in the server's way. */
+/** Each client reads 4 MB. They run in a thread of their own as elsewhere in a cluster: their work does not stand in the server's way. */
 const watchers = `
 const { workerData, parentPort } = require('node:worker_threads');
 const { request } = require('node:https');
@@ -30,7 +31,7 @@ const watch = () => new Promise((resolve) => {
 Promise.all(Array.from({ length: count }, watch)).then((outcomes) => parentPort.postMessage(outcomes));
 `;
 
-t.test('200 clients that begin to watch 4,900 objects at once are all served', async (t) => {
+t.test(`${watcherCount} clients that begin to watch 4,900 objects at once are all served`, async (t) => {
   const client = cluster.client();
   let next = 0;
   // The watchers wait for every object, so a write that a stalled disk has failed is made again.

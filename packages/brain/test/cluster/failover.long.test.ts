@@ -1,5 +1,6 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
 import { type etcdserverpb, toSafeInteger } from '@flotilla/wire';
 import {
@@ -45,6 +46,7 @@ async function leaderOf(clients: readonly TestClient[], alive: (i: number) => bo
       const status = await client.maintenance.Status({}).catch(() => undefined);
       if (status && status.leader.toString() !== '0' && status.leader.equals(status.header?.member_id ?? 0)) return i;
     }
+    await delay(10);
   }
 }
 
@@ -73,7 +75,7 @@ function writeStream(
         last = performance.now();
       } catch {
         // Not acknowledged: it may or may not be there.
-        await new Promise((resolve) => setImmediate(resolve));
+        await delay(10);
       }
     }
   };

@@ -1,4 +1,5 @@
 /** A cluster of real processes whose members come and go, and clients that write to it all the while. */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Test } from 'tap';
 import type { BrainOptionValues } from '@flotilla/brain';
 import { fromUnsignedId, openChannel, toId } from '@flotilla/wire';
@@ -149,7 +150,7 @@ export function startWriting(t: Test, live: LiveCluster): { readonly acknowledge
         acknowledged.push(name);
       } catch {
         // Not acknowledged: it may or may not be there.
-        await new Promise((resolve) => setImmediate(resolve));
+        await delay(10);
       }
     }
   };

@@ -33,7 +33,7 @@ for (const runtime of ['process', 'sandbox', 'containerd'] as const) {
         : { cluster: await startCluster(t, { ...smallCluster, runtime }), image: 'none' };
     const own = rules.filter(({ name, on }) => (on?.includes(runtime) ?? true) && new RegExp(chosenRule).test(name));
     await Promise.all(
-      (runtime === 'sandbox' || chosenRule !== '' ? own : sampled(own, 3)).map((rule) =>
+      (runtime === 'sandbox' || chosenRule !== '' ? own : sampled(own, 5)).map((rule) =>
         t.test(rule.name, { buffered: true }, (t) => checkRule(t, rule, { ...bench, kubectl: 'kubectl' })),
       ),
     );
