@@ -11,7 +11,10 @@ import { failureLines, rollingLine, roundLine } from './table.ts';
 t.test('whatever befalls the members, clients see one history, and lose nothing', async (t) => {
   let decided = 0;
   // No minutes means one round.
-  for await (const round of runRounds({ ...sized({ small: { minutes: 0, seconds: 12 }, full: { minutes: 5 } }), seed })) {
+  for await (const round of runRounds({
+    ...sized({ small: { minutes: 0, seconds: 12 }, full: { minutes: 5 } }),
+    seed,
+  })) {
     const { report } = round;
     t.comment(roundLine(round));
     t.strictSame(failureLines(round), []);

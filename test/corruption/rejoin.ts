@@ -96,7 +96,10 @@ export async function damagedMembersComeBack(t: Test, past: Past): Promise<void>
   const { victim, clients } = stage;
   const counts = { started: 0, refused: 0 };
   const kinds = (await kindsOfFiles(victim.dataDir)).length;
-  for (const turn of sampled(Array.from({ length: 2 * kinds }, (_, turn) => turn), 3)) {
+  for (const turn of sampled(
+    Array.from({ length: 2 * kinds }, (_, turn) => turn),
+    3,
+  )) {
     await stop(stage, turn % 4 < 2 ? 'SIGTERM' : 'SIGKILL');
     await save(stage);
     // Named anew: each start may have replaced files.

@@ -40,45 +40,45 @@ async function startHelm(t: Test): Promise<Helm> {
 t.test('Helm', { skip }, async (t) => {
   const { cluster, run } = await startHelm(t);
 
-await t.test('a release is installed, upgraded, tested, rolled back and removed', async (t) => {
-  const replicas = async (): Promise<string> => {
-    await cluster.kubectl('rollout', 'status', 'deploy/one');
-    const path = 'jsonpath={.spec.replicas} {.status.readyReplicas}';
-    return (await cluster.kubectl('get', 'deploy/one', '-o', path)).stdout;
-  };
+  await t.test('a release is installed, upgraded, tested, rolled back and removed', async (t) => {
+    const replicas = async (): Promise<string> => {
+      await cluster.kubectl('rollout', 'status', 'deploy/one');
+      const path = 'jsonpath={.spec.replicas} {.status.readyReplicas}';
+      return (await cluster.kubectl('get', 'deploy/one', '-o', path)).stdout;
+    };
 
-  t.match(await run('install', 'one', chart), { code: 0, stdout: /STATUS: deployed/ });
-  t.equal(await replicas(), '1 1');
-  t.match(await run('upgrade', 'one', chart, '--set', 'replicaCount=2'), { code: 0, stdout: /REVISION: 2/ });
-  t.equal(await replicas(), '2 2');
-  t.match(await run('test', 'one', '--logs'), { code: 0, stdout: /Phase: +Succeeded[^]*tested/ });
-  t.match(await run('rollback', 'one', '1'), { code: 0, stdout: /Rollback was a success/ });
-  t.equal(await replicas(), '1 1');
-  const { stdout } = await run('history', 'one', '-o', 'json');
-  t.match(JSON.parse(stdout), [{ status: 'superseded' }, { status: 'superseded' }, { status: 'deployed' }]);
-  t.match(await run('uninstall', 'one'), { code: 0, stdout: /release "one" uninstalled/ });
-  const left = await cluster.kubectl('get', 'deploy,svc,ingress,hpa,job', '-o', 'name');
-  t.equal(left.stdout.replace('service/kubernetes\n', ''), '');
-});
+    t.match(await run('install', 'one', chart), { code: 0, stdout: /STATUS: deployed/ });
+    t.equal(await replicas(), '1 1');
+    t.match(await run('upgrade', 'one', chart, '--set', 'replicaCount=2'), { code: 0, stdout: /REVISION: 2/ });
+    t.equal(await replicas(), '2 2');
+    t.match(await run('test', 'one', '--logs'), { code: 0, stdout: /Phase: +Succeeded[^]*tested/ });
+    t.match(await run('rollback', 'one', '1'), { code: 0, stdout: /Rollback was a success/ });
+    t.equal(await replicas(), '1 1');
+    const { stdout } = await run('history', 'one', '-o', 'json');
+    t.match(JSON.parse(stdout), [{ status: 'superseded' }, { status: 'superseded' }, { status: 'deployed' }]);
+    t.match(await run('uninstall', 'one'), { code: 0, stdout: /release "one" uninstalled/ });
+    const left = await cluster.kubectl('get', 'deploy,svc,ingress,hpa,job', '-o', 'name');
+    t.equal(left.stdout.replace('service/kubernetes\n', ''), '');
+  });
 
-await t.test('a chart as `helm create` makes it is taken', async (t) => {
-  t.match(await run('create', 'made'), { code: 0 });
-  const values = 'autoscaling.enabled=true,ingress.enabled=true';
-  t.match(await run('install', 'made', './made', '--set', values), { code: 0, stdout: /STATUS: deployed/ });
-  t.match(await run('uninstall', 'made'), { code: 0, stdout: /uninstalled/ });
-});
+  await t.test('a chart as `helm create` makes it is taken', async (t) => {
+    t.match(await run('create', 'made'), { code: 0 });
+    const values = 'autoscaling.enabled=true,ingress.enabled=true';
+    t.match(await run('install', 'made', './made', '--set', values), { code: 0, stdout: /STATUS: deployed/ });
+    t.match(await run('uninstall', 'made'), { code: 0, stdout: /uninstalled/ });
+  });
 
-await t.test('a chart brings its own kind and an object of it', async (t) => {
-  const specOf = async (): Promise<string> =>
-    (await cluster.kubectl('get', 'gadget/one', '-o', 'jsonpath={.spec.size} {.spec.colour}')).stdout;
+  await t.test('a chart brings its own kind and an object of it', async (t) => {
+    const specOf = async (): Promise<string> =>
+      (await cluster.kubectl('get', 'gadget/one', '-o', 'jsonpath={.spec.size} {.spec.colour}')).stdout;
 
-  t.match(await run('install', 'one', chartWithDefinitions), { code: 0, stdout: /STATUS: deployed/ });
-  t.equal(await specOf(), '1 green');
-  t.match(await run('upgrade', 'one', chartWithDefinitions, '--set', 'size=2'), { code: 0, stdout: /REVISION: 2/ });
-  t.equal(await specOf(), '2 green');
-  const refused = await run('upgrade', 'one', chartWithDefinitions, '--set', 'size=0');
-  t.match(refused, { code: 1, stderr: /spec.size in body should be greater than or equal to 1/ });
-  t.match(await run('uninstall', 'one'), { code: 0, stdout: /release "one" uninstalled/ });
-  t.equal((await cluster.kubectl('get', 'gadgets', '-o', 'name')).stdout, '', 'Helm keeps definitions');
-});
+    t.match(await run('install', 'one', chartWithDefinitions), { code: 0, stdout: /STATUS: deployed/ });
+    t.equal(await specOf(), '1 green');
+    t.match(await run('upgrade', 'one', chartWithDefinitions, '--set', 'size=2'), { code: 0, stdout: /REVISION: 2/ });
+    t.equal(await specOf(), '2 green');
+    const refused = await run('upgrade', 'one', chartWithDefinitions, '--set', 'size=0');
+    t.match(refused, { code: 1, stderr: /spec.size in body should be greater than or equal to 1/ });
+    t.match(await run('uninstall', 'one'), { code: 0, stdout: /release "one" uninstalled/ });
+    t.equal((await cluster.kubectl('get', 'gadgets', '-o', 'name')).stdout, '', 'Helm keeps definitions');
+  });
 });

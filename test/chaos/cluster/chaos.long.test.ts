@@ -1,4 +1,4 @@
-/** `make chaos-cluster` as a test. Five hosts cost more CPU than CI has, so the small size tests only the checks and the plans. */
+/** `make chaos-cluster` as a test. The small size has three rounds with the default runtime. */
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { hostsMissing } from '../../hosts/hosts.ts';
@@ -42,9 +42,11 @@ void t.test('a pod that runs twice is found', (t) => {
   t.end();
 });
 
-for (const [index, runtime] of sized<typeof runtimes | []>({ small: [], full: runtimes }).entries()) {
-  void t.test(`50 rounds hold with the ${runtime} runtime`, { skip: hostsMissing() }, async (t) => {
-    const seeds = Array.from({ length: 50 }, (_, round) => seed + 50 * index + round);
+const rounds = sized({ small: 3, full: 50 });
+
+for (const [index, runtime] of runtimes.slice(0, sized({ small: 1, full: 2 })).entries()) {
+  void t.test(`${rounds} rounds hold with the ${runtime} runtime`, { skip: hostsMissing() }, async (t) => {
+    const seeds = Array.from({ length: rounds }, (_, round) => seed + rounds * index + round);
     await runRounds({ seeds, runtime, onRound: (summary, failure) => void t.same(failure, [], summary) });
   });
 }

@@ -57,12 +57,12 @@ async function runRound(
     }
     const before = { ...writers.counts(), requests: load.requests(), failures: load.failures.length };
     await inject(seed, fleet, workload);
-    const seconds = await converge(fleet, workload);
+    const convergence = await converge(fleet, workload);
     check('lost write', await writers.lost());
     check('lost data', await workload.lostData(`${seed}`));
     const { writes, terms } = writers.counts();
     const requests = `${load.failures.length - before.failures} of ${load.requests() - before.requests} requests failed`;
-    figures = `; ${writes - before.writes} writes, ${terms - before.terms} new leaders, ${requests}, converged in ${seconds.toFixed(0)} s`;
+    figures = `; ${writes - before.writes} writes, ${terms - before.terms} new leaders, ${requests}, ${convergence}`;
   } catch (error) {
     wrong.push(messageOf(error));
   }
@@ -74,14 +74,15 @@ async function runRound(
   };
 }
 
-/** @returns the seconds that it took. @throws Error that lists what has not converged */
-async function converge({ machines }: Fleet, workload: Workload): Promise<number> {
+/** @returns how long it took, and what settled last. @throws Error that lists what has not converged */
+async function converge({ machines }: Fleet, workload: Workload): Promise<string> {
   const startMs = performance.now();
-  for (; ; await delay(1_000)) {
+  for (let last = ''; ; await delay(1_000)) {
     for (const machine of machines) machine.resume();
     const problems = await workload.unsettled(startMs);
     const tookMs = performance.now() - startMs;
-    if (problems.length === 0) return tookMs / 1_000;
+    if (problems.length === 0) return `converged in ${(tookMs / 1_000).toFixed(0)} s (last: ${last})`;
+    last = problems.at(-1) ?? '';
     if (tookMs > timeoutMs) throw new Error(problems.map((line) => `not converged: ${line}`).join('\n'));
   }
 }
