@@ -22,8 +22,11 @@ async function askOnce(path: string, token: string): Promise<string> {
   return text(response);
 }
 
-const refusals = async (): Promise<number> =>
-  Number(/^apiserver_\w*rejected\w* (\d+)$/m.exec(await askOnce('/metrics', tokens.admin))?.[1]);
+const refusals = async (): Promise<number> => {
+  const rejected = /^apiserver_flowcontrol_rejected_requests_total\{.*"jail",reason="concurrency-limit"\} (\d+)$/gm;
+  const counts = [...(await askOnce('/metrics', tokens.admin)).matchAll(rejected)];
+  return counts.reduce((sum, [, count]) => sum + Number(count), 0);
+};
 
 await admin.resource(priorityLevelConfigurations).create({
   apiVersion,

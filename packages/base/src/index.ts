@@ -19,7 +19,6 @@ export {
   type StringOption,
   describeOptions,
   environmentName,
-  healthAddressOption,
   parseOptions,
 } from './config/options.ts';
 export { crc32, crc32FromTables } from './disk/crc32.ts';

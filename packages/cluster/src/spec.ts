@@ -26,6 +26,8 @@ export interface ClusterSpec {
   readonly runtime?: RuntimeSpec & { readonly keepPods: boolean };
   readonly images?: ImagesSpec;
   readonly network: NetworkSpec;
+  /** Component name → the port at which it serves health and metrics. Default: only API servers and kubelets serve them. */
+  readonly metricsPorts?: Readonly<Record<string, number>>;
   readonly timings: Timings;
   readonly supervision: Supervision;
 }
@@ -180,6 +182,9 @@ export interface Supervision {
   /** Whether each daemon has a log file in the state directory. Required for separate processes. */
   readonly logFiles: boolean;
 }
+
+/** The ports of these components in Kubernetes. */
+export const metricsPorts = { scheduler: 10259, controllers: 10257, proxy: 10249, dns: 9153 } as const;
 
 export const loopback = '127.0.0.1';
 

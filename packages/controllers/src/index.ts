@@ -4,7 +4,6 @@ export { unknownControllers } from './all-controllers.ts';
 export { type ControllersOptions, type RunningControllers, startControllers } from './start-controllers.ts';
 export type { ControllerHealth } from './health/board.ts';
 export { clusterCidrsOf, controllersOptions } from './options.ts';
-export { serveControllersHealth } from './health/server.ts';
 export { localCloud } from './cloud/local.ts';
 export { nodePortsCloud } from './cloud/node-ports.ts';
 export type {

@@ -1,13 +1,6 @@
 /** The options of `flotilla controllers`: flags, environment, help and defaults in one table. */
 import { parseAddressRange } from '@flotilla/api';
-import {
-  OperatingError,
-  type OptionTable,
-  durationProblem,
-  healthAddressOption,
-  logLevels,
-  parseIpv4Range,
-} from '@flotilla/base';
+import { OperatingError, type OptionTable, durationProblem, logLevels, parseIpv4Range } from '@flotilla/base';
 import type { ClusterCidr } from './framework/settings.ts';
 
 export const defaults = {
@@ -149,7 +142,6 @@ export const controllersOptions = {
     placeholder: 'DURATION',
     check: durationProblem,
   },
-  'health-address': healthAddressOption,
   'log-level': { kind: 'string', help: `One of ${logLevels.join(', ')}`, default: 'info', check: oneOf(logLevels) },
 } as const satisfies OptionTable;
 

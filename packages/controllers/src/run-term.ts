@@ -20,7 +20,7 @@ import type { HealthBoard } from './health/board.ts';
 /** The parts of a controller's context that outlive a term. */
 export type LastingContext = Pick<
   ControllerContext,
-  'caches' | 'everyResource' | 'clock' | 'randomness' | 'logger' | 'settings'
+  'caches' | 'everyResource' | 'clock' | 'randomness' | 'logger' | 'settings' | 'metrics'
 > & { readonly health: HealthBoard };
 
 /** The time for which controllers are started in one turn of the event loop. */
@@ -86,9 +86,10 @@ async function runController(
   term: LeaderTerm,
 ): Promise<void> {
   const { name, workers, register } = definition;
-  const { caches, clock, randomness } = context;
+  const { caches, clock, randomness, metrics } = context;
   const logger = context.logger.child({ controller: name });
-  const queue = createWorkQueue({ clock, randomness, backoff: { initialMs: 5, maxMs: 60_000 } });
+  const observer = metrics.queues.observer(name);
+  const queue = createWorkQueue({ clock, randomness, observer, backoff: { initialMs: 5, maxMs: 60_000 } });
   const recorder = createEventRecorder({ client: term.client, component: name, clock, randomness, logger });
   const undos: (() => void)[] = [];
   const enqueue = (keys: Iterable<string>): void => {
@@ -118,6 +119,7 @@ async function runController(
   const reconcile = register({ ...context, client, recorder, logger, queue, enqueueOn, atEnd });
   const watched = context.health.watch(name, queue, reconcile);
   atEnd(watched.forget);
+  atEnd(metrics.queues.watch(name, queue));
   try {
     await runWorkers(queue, { workers, reconcile: watched.reconcile, signal: term.signal, logger });
   } finally {

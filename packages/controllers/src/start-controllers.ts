@@ -11,12 +11,15 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
+import { type CheckResult, Metrics } from '@flotilla/base/metrics';
 import { chosenControllers, unknownControllers } from './all-controllers.ts';
 import { createCaches, wordOf } from './caches/caches.ts';
 import { createEveryResource } from './caches/every-resource.ts';
 import { type ControllerHealth, createHealthBoard } from './health/board.ts';
+import { healthMetrics, readinessOf } from './health/reports.ts';
 import { defaults } from './options.ts';
 import { runTerm } from './run-term.ts';
+import { controllerMetrics } from './framework/metrics.ts';
 import type { ControllerSettings } from './framework/settings.ts';
 
 export interface ControllersOptions extends Partial<ControllerSettings> {
@@ -31,6 +34,8 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
     /** The election's name, and that of its Lease in kube-system. Default: `kube-controller-manager`. */
     readonly name?: string;
   };
+  /** Takes the controllers' metrics. */
+  readonly metrics?: Metrics | undefined;
   readonly logger?: Logger;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
@@ -40,12 +45,14 @@ export interface RunningControllers extends Running {
   readonly isLeader: boolean;
   /** The health of each controller; empty while another process leads. */
   health(): readonly ControllerHealth[];
+  /** The checks of `/readyz`: a controller that is stuck fails. */
+  readiness(): readonly CheckResult[];
 }
 
 /** @throws OperatingError code `INVALID_OPTIONS` for an unknown controller, or if none is enabled */
 export async function startControllers(options: ControllersOptions): Promise<RunningControllers> {
   const { client, identity, leaderElection = {}, logger = silentLogger } = options;
-  const { clock = systemClock, randomness = systemRandomness } = options;
+  const { clock = systemClock, randomness = systemRandomness, metrics = new Metrics() } = options;
   const { ttlSeconds = defaults.leaseTtlSeconds, name = 'kube-controller-manager' } = leaderElection;
   const settings: ControllerSettings = {
     nodeMonitorGraceSeconds: options.nodeMonitorGraceSeconds ?? defaults.nodeMonitorGraceSeconds,
@@ -73,7 +80,8 @@ export async function startControllers(options: ControllersOptions): Promise<Run
   const shared = { caches, has: (word: string) => types.has(word) };
   const everyResource = createEveryResource(client, { ...cacheOptions, shared });
   const health = createHealthBoard(clock);
-  const context = { caches, everyResource, clock, randomness, logger, settings, health };
+  metrics.collect(() => healthMetrics(health.all()));
+  const context = { ...cacheOptions, caches, everyResource, settings, health, metrics: controllerMetrics(metrics) };
   const elector = createLeaderElector({
     client,
     name,
@@ -101,6 +109,7 @@ export async function startControllers(options: ControllersOptions): Promise<Run
       return elector.isLeader;
     },
     health: () => health.all(),
+    readiness: () => readinessOf(health.all()),
     stopped: group.stopped,
     close: () => group.close(),
   };

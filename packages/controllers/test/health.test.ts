@@ -1,12 +1,24 @@
 import { replicaSets } from '@flotilla/api';
-import { type RunningControllers, serveControllersHealth } from '@flotilla/controllers';
+import { startMetricsServer } from '@flotilla/api-client/monitoring';
+import { silentLogger } from '@flotilla/base';
+import { Metrics, createEndpoints } from '@flotilla/base/metrics';
 import t, { type Test } from 'tap';
 import { type Cluster, startCluster, webDeployment } from './support/cluster.ts';
 
 type Ask = (path: string) => Promise<{ readonly code: number; readonly text: string }>;
 
-async function serve(t: Test, controllers: RunningControllers): Promise<Ask> {
-  const server = await serveControllersHealth({ address: '127.0.0.1:0', controllers });
+/** Starts the ReplicaSet controller, and serves its health. */
+async function serve(t: Test, cluster: Cluster): Promise<Ask> {
+  const metrics = new Metrics();
+  const controllers = await cluster.startControllers({ controllers: ['replicaset-controller'], metrics });
+  const endpoints = createEndpoints({ metrics, readiness: () => controllers.readiness() });
+  const server = await startMetricsServer({
+    host: '127.0.0.1',
+    port: 0,
+    endpoints,
+    secure: undefined,
+    logger: silentLogger,
+  });
   t.teardown(() => server.close());
   return async (path) => {
     const response = await fetch(`http://127.0.0.1:${server.port}${path}`);
@@ -24,8 +36,7 @@ async function createReplicaSet(cluster: Cluster): Promise<void> {
 
 t.test('a controller in which nothing moves is told by name', async (t) => {
   const cluster = await startCluster();
-  const controllers = await cluster.startControllers({ controllers: ['replicaset-controller'] });
-  const ask = await serve(t, controllers);
+  const ask = await serve(t, cluster);
   let isHeld = true;
   let release = (): void => undefined;
   // Calls that never return: the server took them, and says nothing.
@@ -42,6 +53,8 @@ t.test('a controller in which nothing moves is told by name', async (t) => {
   t.equal(code, 500);
   t.match(text, /^\[-\]replicaset-controller failed: 0 keys queued, the oldest for \d+ s/u);
   t.match((await ask('/metrics')).text, /workqueue_oldest_seconds\{name="replicaset-controller"\} 1\d\d/u);
+  t.match((await ask('/metrics')).text, /workqueue_unfinished_work_seconds\{name="replicaset-controller"\} 1\d\d/u);
+  t.match((await ask('/metrics/slis')).text, 'kubernetes_healthcheck{name="replicaset-controller",type="readyz"} 0');
   isHeld = false;
   release();
   await cluster.clock.advance(5000);
@@ -54,7 +67,7 @@ t.test('a leader whose caches do not catch up is not ready', async (t) => {
   cluster.server.intercept = ({ verb, ref }) => {
     if (verb === 'list' && ref.resource === 'pods') throw new Error('not now');
   };
-  const ask = await serve(t, await cluster.startControllers({ controllers: ['replicaset-controller'] }));
+  const ask = await serve(t, cluster);
   await cluster.clock.advance(60_000);
   t.equal((await ask('/readyz')).code, 200);
   await cluster.clock.advance(70_000);
@@ -67,7 +80,7 @@ t.test('a leader whose caches do not catch up is not ready', async (t) => {
 
 t.test('a controller whose every reconcile fails is ready, and says for how long they have failed', async (t) => {
   const cluster = await startCluster();
-  const ask = await serve(t, await cluster.startControllers({ controllers: ['replicaset-controller'] }));
+  const ask = await serve(t, cluster);
   cluster.server.intercept = ({ verb, ref }) => {
     if (verb === 'create' && ref.resource === 'pods') throw new Error('not now');
   };
@@ -83,7 +96,7 @@ t.test('a controller whose every reconcile fails is ready, and says for how long
 
 t.test('a path that is no URL is not found, and ends nothing', async (t) => {
   const cluster = await startCluster();
-  const ask = await serve(t, await cluster.startControllers({ controllers: ['replicaset-controller'] }));
+  const ask = await serve(t, cluster);
   t.equal((await ask('//')).code, 404);
   t.equal((await ask('/healthz?verbose')).code, 200);
   await cluster.close();

@@ -6,10 +6,12 @@
  */
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, type Running, createTaskGroup, systemClock } from '@flotilla/base';
+import type { Metrics } from '@flotilla/base/metrics';
 import { followCluster } from './cluster/records.ts';
 import { createZone } from './cluster/zone.ts';
 import { type ForwarderOptions, createForwarder } from './upstream/forwarder.ts';
 import { listen } from './server/listeners.ts';
+import { withMetrics } from './server/metrics.ts';
 import { createResponder } from './server/responder.ts';
 
 export interface DnsOptions extends Pick<ForwarderOptions, 'servers' | 'serverPort' | 'hosts'> {
@@ -20,6 +22,8 @@ export interface DnsOptions extends Pick<ForwarderOptions, 'servers' | 'serverPo
   readonly port: number;
   /** E.g. `cluster.local`. */
   readonly clusterDomain: string;
+  /** Takes the server's metrics. Default: none are recorded. */
+  readonly metrics?: Metrics | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
@@ -32,14 +36,15 @@ export interface Dns extends Running {
 
 /** Rejects with Node's own errors if it can't listen, e.g. code `EACCES`. */
 export async function startDns(options: DnsOptions): Promise<Dns> {
-  const { address, port, clusterDomain, logger, clock = systemClock } = options;
+  const { address, port, clusterDomain, metrics, logger, clock = systemClock } = options;
   const group = createTaskGroup();
   const records = followCluster(group, { client: options.client, clock, logger });
-  const responder = createResponder(
+  const plain = createResponder(
     createZone(clusterDomain.toLowerCase(), records),
     createForwarder({ ...options, clock }),
     records.hasSynced,
   );
+  const responder = metrics ? withMetrics(plain, { metrics, port, clock }) : plain;
   const listeners = await listen({ address, port, responder, logger }).catch(async (error: unknown) => {
     await group.close();
     throw error;

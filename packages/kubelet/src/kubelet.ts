@@ -19,11 +19,13 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
+import { Metrics, createHealthMetrics } from '@flotilla/base/metrics';
 import type { ImageServers, NodeRuntime } from '@flotilla/cri';
 import { claimDirectory } from '@flotilla/linux';
 import { createPodRoutes, type NodeIpv6, type PodRouteSettings } from '@flotilla/network';
 import { createPodAdmission } from './admission/admission.ts';
 import { keepRenewed, type RenewalOptions } from './certificates/renewal.ts';
+import { withRenewalMetrics, type Renewal } from './certificates/renewal-metrics.ts';
 import { configurationOf, kubeletDefaults } from './configuration.ts';
 import type { NodeDns } from './container/config/dns-config.ts';
 import { createSharedImages } from './container/shared-images.ts';
@@ -38,6 +40,8 @@ import { createNodeShutdown, type ShutdownPeriod } from './node/shutdown.ts';
 import { createPodManager, type PodManager } from './pod-manager.ts';
 import { podEventRecorder } from './pod/pod-events.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
+import { kubeletMetrics, type KubeletMetrics } from './stats/own-metrics.ts';
+import { withOperationMetrics } from './stats/runtime-metrics.ts';
 import { startKubeletServer, type KubeletServer, type KubeletTls } from './server/kubelet-server.ts';
 import { createUsage, type Usage } from './stats/usage.ts';
 import { keepNodeVolumes } from './volume/node-volumes.ts';
@@ -103,8 +107,15 @@ export interface KubeletOptions {
   readonly shutdownPeriods?: readonly ShutdownPeriod[];
   /** True: `close` stops all pods. False: they keep running, and the next kubelet adopts them. */
   readonly stopPodsOnClose: boolean;
+  /** Served at `/metrics`. The kubelet adds its own. */
+  readonly metrics?: Metrics;
   readonly logger: Logger;
   readonly clock?: Clock;
+}
+
+interface MeteredOptions extends KubeletOptions {
+  readonly metrics: Metrics;
+  readonly ownMetrics: KubeletMetrics;
 }
 
 export interface Kubelet extends Running {
@@ -123,7 +134,8 @@ const closeGraceSeconds = 1.5;
  * (see `registered`).
  * @throws OperatingError `DATA_DIR_FOREIGN`, and Node's listen errors such as `EADDRINUSE`
  */
-export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
+export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
+  const options = withMetrics(given);
   const { nodeName, clusterId, dataDirectory, runtime: nodeRuntime, client, logger, clock = systemClock } = options;
   const runtime = nodeRuntime.containers;
   claimDirectory(dataDirectory, { clusterId, nodeName });
@@ -187,6 +199,12 @@ export async function startKubelet(options: KubeletOptions): Promise<Kubelet> {
   return { nodeName, port: server.port, registered, stopped: group.stopped, close: () => (closing ??= close()) };
 }
 
+function withMetrics(options: KubeletOptions): MeteredOptions {
+  const { nodeName, runtime, metrics = new Metrics(), clock = systemClock } = options;
+  const ownMetrics = kubeletMetrics(metrics, { nodeName, runtime: runtime.containers });
+  return { ...options, metrics, ownMetrics, runtime: withOperationMetrics(runtime, metrics, clock) };
+}
+
 function directoriesIn(dataDirectory: string): { readonly podsDirectory: string; readonly logsDirectory: string } {
   return { podsDirectory: join(dataDirectory, 'pods'), logsDirectory: join(dataDirectory, 'logs') };
 }
@@ -197,13 +215,14 @@ interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0],
 }
 
 /** The pod manager, behind its admission. */
-function managePods(options: KubeletOptions, { events, clock, ...admitting }: PodDependencies): PodManager {
+function managePods(options: MeteredOptions, { events, clock, ...admitting }: PodDependencies): PodManager {
   const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
   const pods: PodManager = createPodManager({
     ...directoriesIn(options.dataDirectory),
     nodeRuntime,
     client,
     node: admitting.node,
+    metrics: options.ownMetrics,
     dns,
     staticPodPath,
     imageFallback,
@@ -227,7 +246,7 @@ interface ResourceDependencies {
 }
 
 /** Usage statistics, and the two parts that reclaim resources: image garbage collection and evictions. */
-function manageResources(options: KubeletOptions, { pods, events, changed, clock }: ResourceDependencies) {
+function manageResources(options: MeteredOptions, { pods, events, changed, clock }: ResourceDependencies) {
   const { nodeName, dataDirectory, runtime, imageGc: limits = defaultImageGcLimits, logger } = options;
   const { containers, images, stats } = runtime;
   const record = (event: EventDraft): void =>
@@ -240,6 +259,7 @@ function manageResources(options: KubeletOptions, { pods, events, changed, clock
     disk: { stats, ...directoriesIn(dataDirectory) },
     pods: pods.list,
     evict: pods.kill,
+    onPressureEviction: (signal) => options.ownMetrics.evictions.with(signal).add(),
     freeDisk: async () => imageGc?.removeAllUnused(),
     changed,
     record,
@@ -258,7 +278,7 @@ function nodeSettingsOf(options: KubeletOptions): NodeSettings {
 }
 
 function startServer(
-  options: KubeletOptions,
+  options: MeteredOptions,
   { pods, usage, clock }: { readonly pods: PodManager; readonly usage: Usage; readonly clock: Clock },
 ): Promise<KubeletServer> {
   const { nodeName, client, runtime, logger } = options;
@@ -276,6 +296,9 @@ function startServer(
     pods: pods.list,
     probeCounts: pods.probeCounts,
     usage,
+    stats: runtime.stats,
+    metrics: options.metrics,
+    slis: createHealthMetrics(),
     configuration: configurationOf(options),
     clock,
     logger,
@@ -291,20 +314,22 @@ interface RenewalContext {
 }
 
 /** Renews the node lease and the kubelet's certificates. Both wait for the registration, which is more urgent. */
-function startRenewals(options: KubeletOptions, context: RenewalContext): void {
-  const { nodeName, client, logger } = options;
+function startRenewals(options: MeteredOptions, context: RenewalContext): void {
+  const { nodeName, client, metrics, logger } = options;
   const { group, registered, currentNode, server, clock } = context;
   const durationSeconds = options.nodeLeaseDurationSeconds ?? kubeletDefaults.nodeLeaseDurationSeconds;
   group.run('node lease', async (signal) => {
     await registered;
     await keepNodeLease({ client, nodeName, node: currentNode, durationSeconds, clock, logger }, signal);
   });
-  const rotate = (renewal: Pick<RenewalOptions, 'certificate' | 'kept' | 'onRenewed'>): void =>
+  const rotate = (renewal: Renewal): void =>
     group.run(`renewal of ${renewal.certificate.file}`, async (signal) => {
       await registered;
       await keepRenewed({ ...renewal, client, clock, randomness: systemRandomness, logger }, signal);
     });
   const { client: clientCertificate, serving } = options.ownCertificates ?? {};
-  if (clientCertificate) rotate(clientCertificate);
-  if (serving) rotate({ ...serving, onRenewed: (pair) => server.useCertificate(pair) });
+  if (clientCertificate) rotate(withRenewalMetrics(clientCertificate, { use: 'client', metrics, clock }));
+  if (!serving) return;
+  const renewal: Renewal = { ...serving, onRenewed: (pair) => server.useCertificate(pair) };
+  rotate(withRenewalMetrics(renewal, { use: 'server', metrics, clock }));
 }

@@ -24,6 +24,7 @@ import { hookRunner } from './probe/check.ts';
 import { createProber } from './probe/prober.ts';
 import { createMirrorPods } from './static-pods/mirror-pods.ts';
 import { followStaticPods } from './static-pods/static-pods.ts';
+import type { KubeletMetrics } from './stats/own-metrics.ts';
 import { createStatusManager } from './status/status-manager.ts';
 import { createConfigWatches } from './volume/config-watches.ts';
 import { openPodDirectories } from './volume/pod-directories.ts';
@@ -40,6 +41,7 @@ export interface PodManagerOptions {
   readonly nodeRuntime: NodeRuntime;
   readonly client: ApiClient;
   readonly node: NodeDescription;
+  readonly metrics: KubeletMetrics;
   readonly dns: NodeDns | undefined;
   readonly podsDirectory: string;
   readonly logsDirectory: string;
@@ -135,6 +137,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       cleanup,
       recordEvent,
       pullsImages,
+      metrics: options.metrics,
       clock,
       logger,
       createParts,

@@ -183,14 +183,19 @@ export function networkUsage(pid: number): readonly NetworkInterfaceUsage[] {
   return lines.flatMap((line) => {
     const [, name = '', figures = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
     if (name === '' || name === 'lo') return [];
-    const [rxBytes = 0, , rxErrors = 0, , , , , , txBytes = 0, , txErrors = 0] = figures.split(/\s+/).map(Number);
+    const columns = figures.split(/\s+/).map(Number);
+    const column = (index: number) => ({ value: columns[index] ?? 0 });
     return [
       {
         name,
-        rx_bytes: { value: rxBytes },
-        rx_errors: { value: rxErrors },
-        tx_bytes: { value: txBytes },
-        tx_errors: { value: txErrors },
+        rx_bytes: column(0),
+        rx_packets: column(1),
+        rx_errors: column(2),
+        rx_dropped: column(3),
+        tx_bytes: column(8),
+        tx_packets: column(9),
+        tx_errors: column(10),
+        tx_dropped: column(11),
       },
     ];
   });
@@ -243,7 +248,11 @@ function readPortableStat(pid: number): ProcessStat | undefined {
 export interface NetworkInterfaceUsage {
   readonly name: string;
   readonly rx_bytes: { readonly value: number };
+  readonly rx_packets: { readonly value: number };
   readonly rx_errors: { readonly value: number };
+  readonly rx_dropped: { readonly value: number };
   readonly tx_bytes: { readonly value: number };
+  readonly tx_packets: { readonly value: number };
   readonly tx_errors: { readonly value: number };
+  readonly tx_dropped: { readonly value: number };
 }

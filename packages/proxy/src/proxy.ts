@@ -20,8 +20,10 @@ import {
   type Running,
   type Suspects,
 } from '@flotilla/base';
+import type { Metrics } from '@flotilla/base/metrics';
 import type { Dataplane, RouteNotices } from './table/dataplane.ts';
 import { createHealthServers, healthChecks } from './health-checks.ts';
+import { proxyMetrics } from './metrics.ts';
 import { nftablesDataplane, nftablesProblem, usableFamilies } from './nftables/dataplane.ts';
 import type { ProxyMode } from './options.ts';
 import { keepPolicies } from './policy/policies.ts';
@@ -52,6 +54,8 @@ export interface ProxyOptions {
   readonly suspects?: Suspects | undefined;
   /** The address of this machine's DNS server. It ends with the proxy, so `close` sends `kube-dns` back to its listed endpoints. */
   readonly localDns?: string | undefined;
+  /** Takes the proxy's metrics. Default: none are recorded. */
+  readonly metrics?: Metrics | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
@@ -108,6 +112,13 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const health = createHealthServers(isOutside ? [] : nodePortAddresses, common);
   const all = Object.values(informers);
   let scheduled = false;
+  const metrics = options.metrics && proxyMetrics(options.metrics, nodePortAddresses, clock);
+  if (metrics) {
+    informers.slices.onChange({
+      added: (slice) => metrics.sliceChanged(undefined, slice),
+      updated: (old, slice) => metrics.sliceChanged(old, slice),
+    });
+  }
 
   const clashes = nodeLoadBalancers ? createPortClashes({ notices, changed: () => schedule(), clock }) : undefined;
   const toldOfClash = new WeakSet<Route>();
@@ -134,10 +145,12 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     });
   };
   const apply = async (): Promise<void> => {
+    const succeeded = metrics?.beginSync();
     let table = currentTable();
     while (clashes && (await clashes.learn(table))) table = currentTable();
     try {
       await dataplane.apply(clashes?.without(table) ?? table);
+      succeeded?.();
     } catch (error) {
       logger.warn('failed to sync Services', { reason: messageOf(error) });
       clock.after(retryMs, schedule, { unref: true });

@@ -1,5 +1,5 @@
 /** The flags of `flotilla scheduler`. */
-import { type OptionTable, healthAddressOption } from '@flotilla/base';
+import type { OptionTable } from '@flotilla/base';
 
 export const schedulerOptionTable = {
   kubeconfig: {
@@ -17,7 +17,6 @@ export const schedulerOptionTable = {
     placeholder: 'NAME',
     help: 'Identity in leader election. Default: host name and process id',
   },
-  'health-address': healthAddressOption,
   'leader-elect-lease-duration': {
     kind: 'integer',
     placeholder: 'SECONDS',

@@ -14,7 +14,7 @@ import {
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { systemClock } from '@flotilla/base';
-import { Registry } from '@flotilla/base/metrics';
+import { Metrics } from '@flotilla/base/metrics';
 import { defaultConfiguration, readConfiguration, startScheduler } from '@flotilla/scheduler';
 import { schedulerMetrics } from '@flotilla/scheduler/metrics';
 import t from 'tap';
@@ -318,7 +318,7 @@ t.test('slow cycles give the other work of the process a turn between them', asy
     client,
     identity: 's',
     clock: { ...systemClock, monotonicMs: () => nowMs },
-    metrics: { ...schedulerMetrics(new Registry()), decided },
+    metrics: { ...schedulerMetrics(new Metrics()), decided },
   });
   t.teardown(() => scheduler.close());
   await decisions;

@@ -8,6 +8,7 @@ import { aggregatedTransport } from '../transport/aggregated-transport.ts';
 import { withBatchedCreates } from '../transport/batched-creates.ts';
 import { grpcTransport } from '../transport/grpc-transport.ts';
 import { asItIs, asObject, asStatus } from '../transport/json.ts';
+import { type CallObserver, observedTransport } from '../transport/observed-transport.ts';
 import { retryingTransport } from '../transport/retrying-transport.ts';
 import { replaceableTransport } from '../transport/replaceable-transport.ts';
 import { restTransport } from '../transport/rest-transport.ts';
@@ -117,6 +118,8 @@ export interface ApiClientOptions {
   readonly fieldManager?: string | undefined;
   /** Timeout of calls other than watches, in milliseconds. Default: 30,000. */
   readonly timeoutMs?: number | undefined;
+  /** Called after each attempt of a call other than a watch, for metrics. */
+  readonly onCall?: CallObserver | undefined;
 }
 
 /** Connects lazily, on the first call. @throws OperatingError code `INVALID_SERVER` */
@@ -142,9 +145,10 @@ export function createRenewableClient(options: ApiClientOptions): RenewableClien
   };
 }
 
-function retryingClient(transport: Transport, { fieldManager = 'flotilla' }: ApiClientOptions): ApiClient {
+function retryingClient(transport: Transport, { fieldManager = 'flotilla', onCall }: ApiClientOptions): ApiClient {
   const retry = { clock: systemClock, randomness: systemRandomness };
-  return clientOver(retryingTransport(transport, retry), { fieldManager, fence: undefined });
+  const observed = onCall ? observedTransport(transport, onCall, systemClock) : transport;
+  return clientOver(retryingTransport(observed, retry), { fieldManager, fence: undefined });
 }
 
 function transportOf(options: ApiClientOptions): Transport {

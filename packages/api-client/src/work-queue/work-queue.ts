@@ -17,6 +17,15 @@ export interface WorkQueueOptions {
   readonly randomness?: Randomness;
   /** The per-key retry backoff. Default: 5 ms to 1,000 s. */
   readonly backoff?: BackoffOptions;
+  readonly observer?: QueueObserver;
+}
+
+/** Follows the keys through a queue, for metrics. */
+export interface QueueObserver {
+  added(): void;
+  retried(): void;
+  taken(waitedMs: number): void;
+  done(workedMs: number): void;
 }
 
 export interface WorkQueue {
@@ -26,6 +35,8 @@ export interface WorkQueue {
   readonly working: number;
   /** Age of the oldest waiting or running key, in milliseconds; 0 if there is none. */
   readonly oldestMs: number;
+  /** How long each running key has been processed, in milliseconds. */
+  workingMs(): readonly number[];
   add(key: string): void;
   addAfter(key: string, delayMs: number): void;
   addRateLimited(key: string): void;
@@ -43,7 +54,7 @@ export interface WorkQueue {
 const defaultBackoff: BackoffOptions = { initialMs: 5, maxMs: 1_000_000 };
 
 export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
-  const { clock = systemClock, randomness = systemRandomness, backoff = defaultBackoff } = options;
+  const { clock = systemClock, randomness = systemRandomness, backoff = defaultBackoff, observer } = options;
   /** Key → the monotonic time when it was added; oldest first. */
   const waiting = new Map<string, number>();
   /**
@@ -61,9 +72,11 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   const take = (): string | undefined => {
     const key = waiting.size > 0 ? line.next().value : undefined;
     if (key === undefined) return undefined;
+    const nowMs = clock.monotonicMs();
+    observer?.taken(nowMs - (waiting.get(key) ?? nowMs));
     waiting.delete(key);
     dirty.delete(key);
-    processing.set(key, clock.monotonicMs());
+    processing.set(key, nowMs);
     return key;
   };
   const offer = (): void => {
@@ -76,6 +89,7 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   const add = (key: string): void => {
     if (closed || dirty.has(key)) return;
     dirty.add(key);
+    observer?.added();
     if (processing.has(key)) return;
     waiting.set(key, clock.monotonicMs());
     offer();
@@ -107,12 +121,14 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
       const sinceMs = Math.min(waitingSince, workedOnSince);
       return sinceMs === Infinity ? 0 : clock.monotonicMs() - sinceMs;
     },
+    workingMs: () => [...processing.values()].map((sinceMs) => clock.monotonicMs() - sinceMs),
     add,
     addAfter,
     addRateLimited(key) {
       const failure = failures.get(key) ?? { backoff: createBackoff(backoff, randomness), count: 0 };
       failures.set(key, failure);
       failure.count++;
+      observer?.retried();
       addAfter(key, failure.backoff.nextMs());
     },
     forget: (key) => void failures.delete(key),
@@ -135,7 +151,10 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
       });
     },
     done(key) {
-      if (!processing.delete(key)) return;
+      const sinceMs = processing.get(key);
+      if (sinceMs === undefined) return;
+      processing.delete(key);
+      observer?.done(clock.monotonicMs() - sinceMs);
       if (!dirty.has(key)) return;
       waiting.set(key, clock.monotonicMs());
       offer();

@@ -5,6 +5,7 @@
  * right before the transaction, so a write that is retried after a conflict is checked again.
  */
 import { deepEqual, type GroupResource, type KubeObject } from '@flotilla/api';
+import type { AdmissionMetrics } from './metrics.ts';
 import {
   type AdmissionAttributes,
   type AdmissionPlugin,
@@ -42,7 +43,7 @@ interface Concerned {
 
 type Hook<K extends keyof AdmissionPlugin> = AdmissionPlugin & Required<Pick<AdmissionPlugin, K>>;
 
-export function admissionChain(plugins: readonly AdmissionPlugin[]): Admission {
+export function admissionChain(plugins: readonly AdmissionPlugin[], metrics: AdmissionMetrics): Admission {
   const forWrites = concernedAmong(plugins);
   const forOrders = concernedAmong(plugins.filter(({ seesOrders }) => seesOrders === true));
   const forBoundPods = concernedAmong(plugins.filter(({ seesBoundPods }) => seesBoundPods === true));
@@ -58,23 +59,40 @@ export function admissionChain(plugins: readonly AdmissionPlugin[]): Admission {
     async mutate(attributes, cluster) {
       const left = new Map<string, KubeObject>();
       let isChangedByUsers = false;
+      const timer = metrics.step('admit', attributes.operation);
       const round = async (start: KubeObject, isSecond: boolean): Promise<KubeObject> => {
         let object = start;
         for (const plugin of concernedBy(attributes).mutating) {
           const present = { repeats: { isSecond, left }, ...attributes, object };
+          timer.next(plugin.name);
           object = await plugin.mutate(present, cluster);
           if (plugin.runsUserRules === true && object !== present.object)
             isChangedByUsers ||= !deepEqual(object, present.object);
         }
         return object;
       };
-      const object = await round(attributes.object, false);
-      const isNews = isChangedByUsers || Array.from(left.values()).some((seen) => !deepEqual(seen, object));
-      return isNews ? round(object, true) : object;
+      let isRejected = true;
+      try {
+        const object = await round(attributes.object, false);
+        const isNews = isChangedByUsers || Array.from(left.values()).some((seen) => !deepEqual(seen, object));
+        const admitted = isNews ? await round(object, true) : object;
+        isRejected = false;
+        return admitted;
+      } finally {
+        timer.end({ isRejected });
+      }
     },
     async validate(attributes, cluster) {
-      for (const plugin of concernedBy(attributes).validating) {
-        await plugin.validate(attributes, cluster);
+      const timer = metrics.step('validate', attributes.operation);
+      let isRejected = true;
+      try {
+        for (const plugin of concernedBy(attributes).validating) {
+          timer.next(plugin.name);
+          await plugin.validate(attributes, cluster);
+        }
+        isRejected = false;
+      } finally {
+        timer.end({ isRejected });
       }
     },
     async reserve(attributes, after, cluster) {

@@ -25,6 +25,7 @@ import {
   createTtlCache,
   sleep,
 } from '@flotilla/base';
+import { type Metrics, gaugeOf } from '@flotilla/base/metrics';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import type { PublishedElsewhere } from './merged-openapi-v2.ts';
 import { patchOf } from '../registry/own-writes.ts';
@@ -38,6 +39,8 @@ export interface AggregatedApi {
   readonly access: ServerAccess;
   /** As its APIService says. */
   readonly isAvailable: boolean;
+  /** Whether its discovery lists the resource, and the subresource unless that is empty. */
+  lists(asked: { readonly resource: string; readonly subresource: string }): boolean;
 }
 
 export interface AggregatedApis {
@@ -59,6 +62,7 @@ export interface AggregationOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
+  readonly metrics: Metrics;
 }
 
 /** An aggregated server. It is tracked until its APIService names another server or is deleted. */
@@ -78,13 +82,26 @@ const publishedMs = 30_000;
 const nothing: readonly PublishedElsewhere[] = [];
 
 export function createAggregatedApis(options: AggregationOptions): AggregatedApis {
-  const { registry, storeWatch, network, tasks, clock, randomness, logger } = options;
+  const { registry, storeWatch, network, tasks, clock, randomness, logger, metrics } = options;
   const { reader } = network;
   const followed = new Map<string, Followed>();
   let view = emptyView;
   let announce = (): void => undefined;
   const complete = new Promise<void>((resolve) => {
     announce = resolve;
+  });
+
+  const outages = metrics.counter({
+    name: 'aggregator_unavailable_apiservice_total',
+    help: 'How often an APIService became unavailable, by reason.',
+    labels: ['name', 'reason'],
+  });
+  metrics.collect(() => {
+    const samples = [...view.priorities.keys()].map((name) => {
+      const one = followed.get(name);
+      return { labels: { name }, value: one && !isAvailable(one) ? 1 : 0 };
+    });
+    return [gaugeOf('aggregator_unavailable_apiservice', '1 if the APIService is unavailable.', samples)];
   });
 
   const show = (priorities: ApiView['priorities']): void => {
@@ -185,6 +202,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     const change = { metadata: { uid: api.metadata.uid }, status: { conditions: [...others, condition] } };
     try {
       await registry.write(patchOf(target, change, 'status'), context);
+      if (known?.status === 'True' && status !== 'True') outages.with(api.metadata.name, reason ?? '').add();
     } catch (error) {
       // The APIService was deleted or replaced meanwhile.
       if (!isReason(error, 'NotFound') && !isReason(error, 'Conflict')) throw error;
@@ -232,7 +250,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     find(name) {
       if (followed.size === 0) return undefined;
       const one = followed.get(name);
-      return one && { access: one.access, isAvailable: availabilityOf(one.api)?.status === 'True' };
+      return one && { access: one.access, isAvailable: isAvailable(one), lists: (asked) => lists(one.version, asked) };
     },
     async run(context) {
       const { signal } = context;
@@ -256,4 +274,14 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
       for (const { access } of followed.values()) access.close();
     },
   };
+}
+
+function isAvailable({ api }: Followed): boolean {
+  return availabilityOf(api)?.status === 'True';
+}
+
+function lists({ resources }: AggregatedVersion, asked: Parameters<AggregatedApi['lists']>[0]): boolean {
+  const listed = resources.find(({ resource }) => resource === asked.resource);
+  if (!listed || asked.subresource === '') return listed !== undefined;
+  return (listed.subresources ?? []).some(({ subresource }) => subresource === asked.subresource);
 }

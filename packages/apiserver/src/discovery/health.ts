@@ -1,5 +1,6 @@
 /** `/healthz`, `/livez`, `/readyz`: `ok`, a list with `?verbose`, or one check by its own path. */
 import { messageOf, timeoutSignal } from '@flotilla/base';
+import { type CheckResult, createHealthMetrics } from '@flotilla/base/metrics';
 import { type Answer, type Exchange, textAnswer } from '../http/exchange.ts';
 
 /** A check throws if it fails. */
@@ -8,11 +9,8 @@ export type HealthCheck = (signal: AbortSignal) => Promise<void> | void;
 export interface Health {
   /** Undefined for a path that is not about health. */
   answer(exchange: Exchange): Promise<Answer> | undefined;
-}
-
-interface Result {
-  readonly name: string;
-  readonly problem: string | undefined;
+  /** The text of `/metrics/slis`. */
+  slis(): Promise<string>;
 }
 
 /** A store that takes longer than this is not ready, milliseconds. */
@@ -27,7 +25,10 @@ export function createHealth(readiness: Readonly<Record<string, HealthCheck>>): 
     '/readyz': { ...alive, ...readiness },
   };
 
+  const metrics = createHealthMetrics();
+
   return {
+    slis: () => metrics.text(),
     answer({ url, signal }) {
       const [, root = '', name] = /^(\/[^/]+)(?:\/([^/]+))?\/?$/.exec(url.pathname) ?? [];
       const checks = Object.hasOwn(checksOf, root) ? checksOf[root] : undefined;
@@ -35,7 +36,10 @@ export function createHealth(readiness: Readonly<Record<string, HealthCheck>>): 
       const asked = name === undefined ? checks : pick(checks, name);
       if (!asked) return undefined;
       const verbose = url.searchParams.has('verbose');
-      return runChecks(asked, signal).then((results) => answerOf(root.slice(1), results, verbose));
+      return runChecks(asked, signal).then((results) => {
+        metrics.record(root.slice(1), results);
+        return answerOf(root.slice(1), results, verbose);
+      });
     },
   };
 }
@@ -49,7 +53,7 @@ function pick(
 }
 
 /** Runs all at once, none longer than a bound. */
-export function runChecks(checks: Readonly<Record<string, HealthCheck>>, signal: AbortSignal): Promise<Result[]> {
+export function runChecks(checks: Readonly<Record<string, HealthCheck>>, signal: AbortSignal): Promise<CheckResult[]> {
   const limited = AbortSignal.any([signal, timeoutSignal(checkMs)]);
   return Promise.all(
     Object.entries(checks).map(async ([name, check]) => {
@@ -63,7 +67,7 @@ export function runChecks(checks: Readonly<Record<string, HealthCheck>>, signal:
   );
 }
 
-function answerOf(what: string, results: readonly Result[], verbose: boolean): Answer {
+function answerOf(what: string, results: readonly CheckResult[], verbose: boolean): Answer {
   const failed = results.filter(({ problem }) => problem !== undefined);
   if (failed.length === 0 && !verbose) return textAnswer(200, 'ok');
   const lines = results.map(({ name, problem }) =>

@@ -9,6 +9,7 @@
  */
 import type { Status } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
+import type { Tally } from '@flotilla/base/metrics';
 import type { AuditedCall, AuditedRequest, Auditor } from '../audit/auditor.ts';
 import type { Authenticator } from '../authentication/authenticator.ts';
 import type { Credentials } from '../authentication/credentials.ts';
@@ -66,6 +67,8 @@ export class FilteredCall {
   readonly startedMs: number;
   /** Called when the call starts to queue for its seat. */
   onQueued: (() => void) | undefined;
+  /** How long it waited for its seat. */
+  queuedMs = 0;
   #caller: User | Promise<User> | undefined;
   #user: User | Promise<User> | undefined;
   #seat: Seat | undefined;
@@ -79,7 +82,11 @@ export class FilteredCall {
 
   /** Synchronous for a client certificate. @throws ApiError Unauthorized. */
   authenticate(): User | Promise<User> {
-    return (this.#caller ??= this.filters.authenticator.authenticate(this.head.credentials(), this.head.signal));
+    if (this.#caller) return this.#caller;
+    const { authenticator, metrics, clock } = this.filters;
+    const credentials = this.head.credentials();
+    if (credentials.certificate) metrics.certified(credentials.certificate.validUntilMs - clock.wallMs());
+    return (this.#caller = authenticator.authenticate(credentials, this.head.signal));
   }
 
   /** The caller, if it was authenticated synchronously. */
@@ -101,7 +108,10 @@ export class FilteredCall {
   /** @throws ApiError TooManyRequests. */
   async takeSeat(user: User, { attributes, isMutating, width }: RequestInfo): Promise<void> {
     this.onQueued?.();
-    this.#seat = await this.filters.flow.enter({ user, attributes, isMutating, width }, this.head.signal);
+    const { flow, clock } = this.filters;
+    const sinceMs = clock.monotonicMs();
+    this.#seat = await flow.enter({ user, attributes, isMutating, width }, this.head.signal);
+    this.queuedMs = clock.monotonicMs() - sinceMs;
     if (this.#isClosed) this.#seat.leave();
   }
 
@@ -114,12 +124,16 @@ export class FilteredCall {
 
 /** One API request in the chain. Its owner must `complete` it, whether it passes or not. */
 export class FilteredRequest<Info extends RequestInfo> {
+  /** For the metrics; set before `complete` by the owner of a response that is no stream. */
+  responseBytes: number | undefined;
   readonly #call: FilteredCall;
   readonly #resolver: RequestResolver<Info>;
   #caller: User | undefined;
   #info: Info | undefined;
   #seated: Authorized<Info> | undefined;
   #audited: AuditedRequest | undefined;
+  #longRunning: Tally | undefined;
+  #isAuthorized = false;
   #isAuditBegun = false;
   #isComplete = false;
 
@@ -135,6 +149,9 @@ export class FilteredRequest<Info extends RequestInfo> {
     const request = this.#seated ?? (await this.#runUntilSeated());
     const reason = await authorize(filters.authorizer, request.user, request.info.attributes, head.signal);
     request.audited?.allowed(reason);
+    this.#isAuthorized = true;
+    if (request.info.isLongRunning) this.#longRunning = filters.metrics.longRunning(head.method, request.info);
+    this.#longRunning?.add();
     return request;
   }
 
@@ -172,9 +189,18 @@ export class FilteredRequest<Info extends RequestInfo> {
   complete(code: number, failure?: Status): void {
     if (this.#isComplete) return;
     this.#isComplete = true;
-    const { filters, head, startedMs } = this.#call;
+    const { filters, head, startedMs, queuedMs } = this.#call;
     this.audited?.complete(code, failure);
-    const seconds = (filters.clock.monotonicMs() - startedMs) / 1_000;
-    filters.metrics.observe({ method: head.method, info: this.#info, code, seconds });
+    this.#longRunning?.add(-1);
+    filters.metrics.completed({
+      method: head.method,
+      info: this.#info,
+      isAuthorized: this.#isAuthorized,
+      code,
+      failure,
+      seconds: (filters.clock.monotonicMs() - startedMs) / 1_000,
+      queuedSeconds: queuedMs / 1_000,
+      responseBytes: this.responseBytes,
+    });
   }
 }

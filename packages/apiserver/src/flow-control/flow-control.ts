@@ -8,10 +8,12 @@
  */
 import type { FlowSchema, PriorityLevelConfiguration } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
+import { Metrics } from '@flotilla/base/metrics';
 import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import { type Classify, type Flow, classifier } from './classify.ts';
 import { defaultLevels, defaultSchemas, isMandatory } from './defaults.ts';
+import { type RejectionReason, flowMetrics } from './metrics.ts';
 import { PriorityLevel } from './priority-level.ts';
 import { type Seat, tooMany } from './seat.ts';
 import type { Queue, Waiting } from './waiting-line.ts';
@@ -30,9 +32,6 @@ export interface FlowControl {
   /** Applies a new configuration. Running and waiting requests keep their places. */
   configure(levels: readonly PriorityLevelConfiguration[], schemas: readonly FlowSchema[]): void;
   readonly levels: Iterable<PriorityLevel>;
-  readonly reading: number;
-  readonly mutating: number;
-  readonly rejected: number;
 }
 
 export interface FlowControlOptions {
@@ -41,6 +40,7 @@ export interface FlowControlOptions {
   /** How long a request waits for a seat, milliseconds. */
   readonly maxWaitMs: number;
   readonly clock: Clock;
+  readonly metrics?: Metrics;
 }
 
 /** Bytes of answers that may wait for the clients of one level. A single answer may be larger. */
@@ -49,11 +49,12 @@ const userShare = 0.25;
 /** The assumed duration of a request that has not ended yet. */
 const expectedMs = 5;
 
-export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOptions): FlowControl {
+export function createFlowControl(options: FlowControlOptions): FlowControl {
+  const { seats, maxWaitMs, clock } = options;
   const levels = new Map<string, PriorityLevel>();
   let classify: Classify = () => undefined;
   const inFlight = { reading: 0, mutating: 0 };
-  let rejected = 0;
+  const metrics = flowMetrics(options.metrics ?? new Metrics(), { levels, inFlight });
 
   const configure: FlowControl['configure'] = (configurations, schemas) => {
     const known = new Map(configurations.map((one) => [one.metadata.name, one]));
@@ -102,13 +103,15 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
     let isTaken = true;
     inFlight[kind]++;
     level.change(user.name, width);
+    const occupied = metrics.seats.with(flow.schema.metadata.name, level.name);
+    occupied.add(width);
     if (queue) queue.work += expectedMs * width;
     return {
       headers: headersOf(flow, level),
       hold(bytes) {
         // The client has gone while its request was served, and nothing would release these bytes.
         if (!isTaken) return;
-        if (level.heldBytes > 0 && level.heldBytes + bytes > heldMaxBytes) throw rejection();
+        if (level.heldBytes > 0 && level.heldBytes + bytes > heldMaxBytes) throw rejection(flow, 'concurrency-limit');
         held += bytes;
         level.heldBytes += bytes;
       },
@@ -118,6 +121,7 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
         inFlight[kind]--;
         level.heldBytes -= held;
         level.change(user.name, -width);
+        occupied.add(-width);
         if (queue) queue.work += (clock.monotonicMs() - beganMs - expectedMs) * width;
         letIn();
       },
@@ -133,8 +137,8 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
     }
   };
 
-  const rejection = (): Error => {
-    rejected++;
+  const rejection = ({ schema }: Flow, reason: RejectionReason): Error => {
+    metrics.rejected.with(schema.metadata.name, schema.spec.priorityLevelConfiguration.name, reason).add();
     return tooMany();
   };
 
@@ -149,19 +153,24 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
           resolve(seatIn(level, flow, request, queue));
         },
       };
-      const giveUp = (): void => {
+      const giveUp = (reason: RejectionReason): void => {
         leave?.();
         end();
-        reject(rejection());
+        reject(rejection(flow, reason));
       };
-      const timer = clock.after(maxWaitMs, giveUp);
+      const cancel = (): void => giveUp('cancelled');
+      const timer = clock.after(maxWaitMs, () => giveUp('time-out'));
+      const queued = metrics.queued.with(flow.schema.metadata.name, level.name);
+      queued.add();
       const end = (): void => {
         timer.cancel();
-        signal.removeEventListener('abort', giveUp);
+        queued.add(-1);
+        signal.removeEventListener('abort', cancel);
       };
       const leave = level.line.join(waiting);
-      if (!leave || signal.aborted) giveUp();
-      else signal.addEventListener('abort', giveUp, { once: true });
+      if (!leave) giveUp(level.line.limits.queueLengthLimit === 0 ? 'concurrency-limit' : 'queue-full');
+      else if (signal.aborted) cancel();
+      else signal.addEventListener('abort', cancel, { once: true });
     });
 
   configure(defaultLevels, defaultSchemas);
@@ -169,13 +178,13 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
     enter(request, signal) {
       const flow = classify(request.user, request.attributes);
       const level = flow && levels.get(flow.schema.spec.priorityLevelConfiguration.name);
-      if (!flow || !level) throw rejection();
+      if (!flow || !level) throw tooMany();
       if (level.isExempt) {
         // Exempt levels have no limit of their own, but the server's memory is limited. The limit applies to each user
         // separately. Health checks have none: anybody may send them, even under the same name as the probes that need
         // the answer.
         const own = level.takenBy.get(request.user.name) ?? 0;
-        if (request.attributes.type === 'resource' && own >= seats) throw rejection();
+        if (request.attributes.type === 'resource' && own >= seats) throw rejection(flow, 'concurrency-limit');
         return seatIn(level, flow, request);
       }
       const width = Math.min(request.width, Math.max(1, level.nominal));
@@ -189,15 +198,6 @@ export function createFlowControl({ seats, maxWaitMs, clock }: FlowControlOption
     },
     get levels() {
       return levels.values();
-    },
-    get reading() {
-      return inFlight.reading;
-    },
-    get mutating() {
-      return inFlight.mutating;
-    },
-    get rejected() {
-      return rejected;
     },
   };
 }

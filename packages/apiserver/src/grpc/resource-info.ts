@@ -21,11 +21,13 @@ import {
 
 type Ref = flotilla.v1.IResourceRef | null | undefined;
 
-/** The fields by which a message selects its objects. */
+/** The fields of a message that the filters read. */
 export interface ResourceMessage {
   readonly ref?: Ref;
   readonly field_selector?: string;
   readonly label_selector?: string;
+  readonly dry_run?: boolean | null;
+  readonly content_type?: string;
 }
 
 export interface ResourceInfo extends RequestInfo {
@@ -62,6 +64,9 @@ export function resourceResolver(
         apiVersion: target.kind.version,
         isLongRunning: verb === 'watch',
         isMutating: verb !== 'get' && verb !== 'list',
+        isDryRun: message.dry_run === true,
+        isApply: message.content_type?.startsWith('application/apply-patch+') === true,
+        isDeprecated: target.kind.deprecation !== undefined,
         width: verb === 'list' ? listWidth(served.registry.count(target.kind), 0) : width,
       };
     },

@@ -79,6 +79,8 @@ interface Result<Response> {
   /** The HTTP status of the same request over REST, for the audit log and the metrics. Default: 200. */
   readonly code?: number;
   readonly response: Response;
+  /** The size of the objects that a read returns. */
+  readonly bytes?: number | undefined;
 }
 
 type Handler<Message, Response> = (
@@ -129,7 +131,12 @@ async function serve<Response>(
 ): Promise<Response> {
   try {
     const { user, impersonator, info, audited } = await request.run();
-    const { code = 200, response } = await handle({ user, impersonator, info, audited, signal, seat: call.seat });
+    const {
+      code = 200,
+      response,
+      bytes,
+    } = await handle({ user, impersonator, info, audited, signal, seat: call.seat });
+    request.responseBytes = bytes;
     request.complete(code);
     return response;
   } catch (error) {
@@ -140,7 +147,8 @@ async function serve<Response>(
 
 async function get({ dispatch }: ResourcesService, message: flotilla.v1.GetRequest, call: ResourceCall): ObjectResult {
   const { target, subresource } = call.info;
-  return { response: objectResponse(await dispatch.get(target, subresource, message.resource_version, call), call) };
+  const response = objectResponse(await dispatch.get(target, subresource, message.resource_version, call), call);
+  return { response, bytes: response.object?.length };
 }
 
 async function list(
@@ -160,8 +168,10 @@ async function list(
   };
   const page = await dispatch.list(target, options, call);
   call.audited?.answered(() => listObject(target.kind, page));
-  call.seat?.hold(page.versions.reduce((sum, { bytes }) => sum + bytes.length, 0));
+  const bytes = page.versions.reduce((sum, version) => sum + version.bytes.length, 0);
+  call.seat?.hold(bytes);
   return {
+    bytes,
     response: {
       resource_version: String(page.revision),
       continue: page.continue,

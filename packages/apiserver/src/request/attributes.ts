@@ -53,6 +53,12 @@ export interface RequestInfo {
   readonly isMutating: boolean;
   /** The number of seats that the request takes; 0 bypasses priority and fairness. */
   readonly width: number;
+  // Only the metrics read these. Default: false.
+  readonly isDryRun?: boolean;
+  readonly isApply?: boolean;
+  readonly isDeprecated?: boolean;
+  /** True for a resource of an aggregated API that its discovery does not list, so the client may have invented it. */
+  readonly isUnknownResource?: boolean;
 }
 
 /** The non-resource URL that authorizes holding leases and observing leaders. */

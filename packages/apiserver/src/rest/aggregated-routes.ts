@@ -57,6 +57,7 @@ export function aggregatedRoute(
     apiVersion: attributes.type === 'resource' ? version : '',
     isLongRunning: isUpgrade || attributes.verb === 'watch' || isConnection,
     isMutating: !['GET', 'HEAD', 'OPTIONS'].includes(method),
+    isUnknownResource: attributes.type === 'resource' && !api.lists(attributes),
     width: 1,
     answer: (exchange) => passOn(api, path, exchange),
   };

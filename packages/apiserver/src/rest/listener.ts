@@ -17,7 +17,7 @@ import { readBody } from '../http/body.ts';
 import type { Answer, Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import { failureFormat } from '../http/negotiate.ts';
 import { timeoutMsOf } from '../http/query.ts';
-import { compressed, ownBytes, sendStream, sendWhole } from '../http/send.ts';
+import { compressed, ownBytes, sendStream, sendWhole, sizeOf } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
 import { failureOf, plainFailure } from '../request/failure.ts';
 import type { KnownHosts } from './known-hosts.ts';
@@ -82,7 +82,10 @@ async function serve(options: ListenerOptions, request: HttpRequest, response: H
     if ('chunks' in answer) {
       audited?.started(answer.code);
       await sendStream(response, answer, { signal: controller.signal, clock });
-    } else await sendWhole(request, response, answer, clock);
+    } else {
+      filtered.responseBytes = sizeOf(answer.body);
+      await sendWhole(request, response, answer, clock);
+    }
   } finally {
     call.close();
     options.signal.removeEventListener('abort', abort);
@@ -108,7 +111,8 @@ function resolverOf({ route }: ListenerOptions, request: HttpRequest): RequestRe
   const { method = 'GET', url: uri = '/' } = request;
   const resolve = (): RoutedRequest => {
     const url = urlOf(request);
-    return { url, ...route({ method, url, isUpgrade: isTakenOver(request) }) };
+    const isApply = request.headers['content-type']?.startsWith('application/apply-patch+') === true;
+    return { url, isApply, ...route({ method, url, isUpgrade: isTakenOver(request) }) };
   };
   return {
     resolve,

@@ -1,5 +1,5 @@
 /** Resolves a request to its route, a resource or a non-resource URL, without side effects. */
-import type { Registry as MetricsRegistry } from '@flotilla/base/metrics';
+import { type Metrics, expositionType } from '@flotilla/base/metrics';
 import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed, serverTokens } from '@flotilla/api';
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import { aggregatedPath, aggregatedRoute } from './aggregated-routes.ts';
@@ -42,7 +42,7 @@ export interface RouterOptions {
   readonly serverKeys: ((exchange: Exchange) => Promise<Answer>) | undefined;
   /** Undefined if the server shares no images. */
   readonly sharedImages: Route['answer'] | undefined;
-  readonly metrics: MetricsRegistry;
+  readonly metrics: Metrics;
   readonly dashboard: Dashboard | undefined;
   readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
 }
@@ -59,20 +59,19 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
       apiVersion: path.kind.version,
       isLongRunning: isLongRunning(attributes),
       isMutating: !readMethods.has(method),
+      isDryRun: !readMethods.has(method) && url.searchParams.has('dryRun'),
+      isDeprecated: path.kind.deprecation !== undefined,
       width: attributes.verb === 'list' ? listWidth(count(path.kind), limitOf(url.searchParams)) : 1,
       answer: (exchange) => resources.answer(path, attributes, exchange),
     };
-  };
-
-  const metricsAnswer = async (): Promise<Answer> => {
-    return { code: 200, headers: { 'content-type': metrics.contentType }, body: await metrics.metrics() };
   };
 
   /** Undefined for an unknown path. */
   const document = async (exchange: Exchange): Promise<Answer | undefined> => {
     const { pathname } = exchange.url;
     if (pathname === '/version' || pathname === '/version/') return jsonAnswer(200, versionInfo);
-    if (pathname === '/metrics') return metricsAnswer();
+    if (pathname === '/metrics') return metricsAnswer(await metrics.text());
+    if (pathname === '/metrics/slis') return metricsAnswer(await health.slis());
     if (pathname === '/flotilla/members') return jsonAnswer(200, await options.members(exchange.signal));
     if (dashboard && pathname.startsWith(pageRoot)) return pageFile(dashboard, exchange);
     return health.answer(exchange) ?? tokenDocuments(exchange) ?? documents().answer(exchange);
@@ -98,6 +97,10 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     const answer = download ?? pathAnswer;
     return { attributes, apiVersion: '', isLongRunning: answer === download, isMutating: false, width: 1, answer };
   };
+}
+
+function metricsAnswer(body: string): Answer {
+  return { code: 200, headers: { 'content-type': expositionType }, body };
 }
 
 /** The limit of a list; 0 without one. An invalid limit counts as 0 here, and the request is rejected later. */

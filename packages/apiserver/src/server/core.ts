@@ -12,10 +12,12 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
+import { Metrics } from '@flotilla/base/metrics';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
-import { admissionChain } from '../admission/admission.ts';
+import { type Admission, admissionChain } from '../admission/admission.ts';
 import { clusterReaders } from '../admission/cluster-reader.ts';
-import type { AdmissionPlugin, ClusterReader } from '../admission/plugin.ts';
+import { admissionMetrics } from '../admission/metrics.ts';
+import type { ClusterReader } from '../admission/plugin.ts';
 import { chosenPlugins } from '../admission/plugins/order.ts';
 import { type AggregatedApis, createAggregatedApis } from '../aggregation/aggregated-apis.ts';
 import type { Authorizer } from '../authorization/authorizer.ts';
@@ -48,6 +50,7 @@ interface Settings {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
+  readonly metrics: Metrics;
 }
 
 interface Storage {
@@ -86,14 +89,15 @@ export interface Core extends Settings, Storage, Resources, Extensions {
 export function startCore(options: ApiServerOptions, address: () => string): Core {
   const settings = settingsOf(options);
   // First, so that a wrong plugin name fails the start before anything is opened.
-  const plugins = admissionPlugins(options, settings, () => access.authorizer);
+  const admission = createAdmission(options, settings, () => access.authorizer);
   const storage = openStorage(options, settings);
   const access: Access = createAccess(options, { ...settings, ...storage, address });
-  const resources = createResources(options, { ...settings, ...storage }, plugins);
+  const resources = createResources(options, { ...settings, ...storage }, admission);
   const flow = createFlowControl({
     seats: (options.maxRequestsInFlight ?? 400) + (options.maxMutatingRequestsInFlight ?? 200),
     maxWaitMs: settings.requestTimeoutMs / 4,
     clock: settings.clock,
+    metrics: settings.metrics,
   });
 
   const tasks = createTaskGroup();
@@ -120,15 +124,17 @@ function settingsOf(options: ApiServerOptions): Settings {
     clock: options.clock ?? systemClock,
     randomness: options.randomness ?? systemRandomness,
     logger: options.logger ?? silentLogger,
+    metrics: new Metrics(),
   };
 }
 
-function admissionPlugins(
+function createAdmission(
   options: ApiServerOptions,
-  { kinds, dial, clock, randomness }: Settings,
+  { kinds, dial, clock, randomness, metrics }: Settings,
   authorizer: () => Authorizer,
-): readonly AdmissionPlugin[] {
-  return chosenPlugins(
+): Admission {
+  const durations = admissionMetrics(metrics, clock);
+  const plugins = chosenPlugins(
     {
       rights: {
         async allows(user, { verb, path, subresource = '', ...action }) {
@@ -143,11 +149,13 @@ function admissionPlugins(
       settings: options.pluginSettings ?? {},
       tolerations: options.tolerations ?? { notReadySeconds: 300, unreachableSeconds: 300 },
       dial,
+      metrics: durations,
       clock,
       randomness,
     },
     options.admissionPlugins ?? { enabled: [], disabled: [] },
   );
+  return admissionChain(plugins, durations);
 }
 
 /** How long a cache keeps an event. It equals the default compaction interval, so the store keeps the event at least as long. */
@@ -192,7 +200,7 @@ function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logg
 function createResources(
   { serviceNodePortRange: nodePortRange = '30000-32767' }: ApiServerOptions,
   { kinds, serviceRanges, client, storeWatch, caches, freshness, clock, randomness, logger }: Settings & Storage,
-  plugins: readonly AdmissionPlugin[],
+  admission: Admission,
 ): Resources {
   const services = serviceAllocator({
     client,
@@ -209,7 +217,6 @@ function createResources(
     return ttlSeconds === undefined ? base : { ...base, lease: () => leases.take(ttlSeconds) };
   };
   const standing = new StandingWatches();
-  const admission = admissionChain(plugins);
   const registry = createRegistry({
     kinds,
     client,
@@ -228,12 +235,21 @@ const conversionTimeoutSeconds = 30;
 
 /** Aggregated APIs and custom resources. */
 function startExtensions(options: ApiServerOptions, parts: Omit<Core, keyof Extensions | 'close'>): Extensions {
-  const { kinds, registry, storeWatch, caches, freshness, dial, tasks, clock, randomness, logger } = parts;
+  const { kinds, registry, storeWatch, caches, freshness, dial, tasks, clock, randomness, logger, metrics } = parts;
   const reader = clusterReaders(({ kind }) => caches.of(kind.resource), freshness).open(tasks.signal);
   const context = systemContext(tasks.signal);
   const certificate = options.proxyCertificate ?? { cert: undefined, key: undefined };
   const network = { dial, reader, certificate, frontProxy: options.frontProxy };
-  const aggregation = createAggregatedApis({ registry, storeWatch, network, tasks, clock, randomness, logger });
+  const aggregation = createAggregatedApis({
+    registry,
+    storeWatch,
+    network,
+    tasks,
+    clock,
+    randomness,
+    logger,
+    metrics,
+  });
   tasks.run('APIService controller', () => aggregation.run(context));
   const limits = { timeoutSeconds: conversionTimeoutSeconds, answerMaxBytes: conversionAnswerMaxBytes };
   const customResources = serveCustomResources({

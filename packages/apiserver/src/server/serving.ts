@@ -1,7 +1,8 @@
 /** The secure port and what it serves: REST and gRPC, behind one filter chain and in front of one dispatcher. */
 import { setMaxListeners } from 'node:events';
+import { gitVersion } from '@flotilla/api';
 import { isLoopbackAddress } from '@flotilla/base';
-import { Registry as MetricsRegistry } from '@flotilla/base/metrics';
+import { buildInfo, processMetrics } from '@flotilla/base/metrics';
 import {
   type HttpHandler,
   type RpcServer,
@@ -32,6 +33,7 @@ import { createRouter } from '../rest/router.ts';
 import { openSecurePort } from '../rest/secure-port.ts';
 import { serverKeysHandler } from '../rest/server-keys.ts';
 import { sharedImagesHandler } from '../rest/shared-images.ts';
+import { storageMetrics } from '../store/metrics.ts';
 import { accountTokenHandler } from '../subresources/account-token.ts';
 import { bindingHandlers } from '../subresources/bindings.ts';
 import { componentStatusesHandler } from '../subresources/component-statuses.ts';
@@ -49,7 +51,6 @@ import type { ApiServerOptions } from './options.ts';
 export interface Serving {
   /** `host:port`. */
   readonly address: string;
-  readonly metrics: MetricsRegistry;
   close(): Promise<void>;
 }
 
@@ -64,15 +65,16 @@ const shutdownGraceMs = 1_000;
 
 /** @throws OperatingError `LISTEN_FAILED`. */
 export async function startServing(core: Core, options: ApiServerOptions): Promise<Serving> {
-  const { access, aggregation, caches, logger } = core;
+  const { access, aggregation, caches, kinds, metrics, clock, logger } = core;
   const stopping = new AbortController();
   // Every request listens to it.
   setMaxListeners(0, stopping.signal);
-  const metrics = new MetricsRegistry();
-  const filters = createFilters(core, options, metrics);
+  metrics.collect(() => [...processMetrics(), buildInfo(gitVersion)]);
+  metrics.collect(storageMetrics({ client: core.rawClient, kinds, clock }));
+  const filters = createFilters(core, options);
   const subresources = openSubresources(core, options);
   const pipeline = { filters, dispatch: subresources.dispatch };
-  const rest = restHandler(core, options, { ...pipeline, metrics, signal: stopping.signal });
+  const rest = restHandler(core, options, { ...pipeline, signal: stopping.signal });
   const release = async (): Promise<void> => {
     await filters.auditor?.close();
     subresources.close();
@@ -97,7 +99,6 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
   });
   return {
     address: port.address,
-    metrics,
     async close() {
       stopping.abort();
       // Ends all watches, so that their connections can drain.
@@ -108,17 +109,13 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
   };
 }
 
-function createFilters(
-  { access, flow, clock, logger }: Core,
-  { audit }: ApiServerOptions,
-  metrics: MetricsRegistry,
-): Filters {
+function createFilters({ access, flow, metrics, clock, logger }: Core, { audit }: ApiServerOptions): Filters {
   return {
     authenticator: access.authenticator,
     auditor: audit && createAuditor(audit.policy, openAuditLog(audit.log, { clock, logger }), clock),
     flow,
     authorizer: access.authorizer,
-    metrics: createRequestMetrics(metrics, flow),
+    metrics: createRequestMetrics(metrics),
     clock,
   };
 }
@@ -162,12 +159,7 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
 function restHandler(
   core: Core,
   { tlsCert, dashboardDirectory, serverKeys, sharedImagesDirectory }: ApiServerOptions,
-  {
-    filters,
-    dispatch,
-    metrics,
-    signal,
-  }: Pipeline & { readonly metrics: MetricsRegistry; readonly signal: AbortSignal },
+  { filters, dispatch, signal }: Pipeline & { readonly signal: AbortSignal },
 ): HttpHandler {
   const { kinds, registry, access, aggregation: aggregated, address, requestTimeoutMs, clock, logger } = core;
   const route = createRouter({
@@ -181,7 +173,7 @@ function restHandler(
     tokenDocuments: access.tokenDocuments,
     serverKeys: serverKeys && serverKeysHandler(serverKeys, { registry, objects: access.objects }),
     sharedImages: sharedImagesDirectory === undefined ? undefined : sharedImagesHandler(sharedImagesDirectory),
-    metrics,
+    metrics: core.metrics,
     dashboard:
       dashboardDirectory === undefined
         ? undefined

@@ -1,6 +1,6 @@
 /** The API server as a component: starts its parts in order, and stops them in reverse. */
 import type { Running } from '@flotilla/base';
-import type { Registry as MetricsRegistry } from '@flotilla/base/metrics';
+import type { Metrics } from '@flotilla/base/metrics';
 import { checkAuditLog } from '../audit/log-file.ts';
 import { bootstrap, startControllers } from './controllers.ts';
 import { startCore } from './core.ts';
@@ -10,7 +10,7 @@ import { type Serving, startServing } from './serving.ts';
 export interface RunningApiServer extends Running {
   /** `host:port`; serves REST and gRPC, both over TLS. */
   readonly address: string;
-  readonly metrics: MetricsRegistry;
+  readonly metrics: Metrics;
 }
 
 /**
@@ -34,8 +34,8 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
   }
   startControllers(core, options);
 
-  const { address, metrics } = serving;
+  const { address } = serving;
   core.logger.info('serving', { address });
   let stopping: Promise<void> | undefined;
-  return { address, metrics, stopped: core.tasks.stopped, close: () => (stopping ??= stop()) };
+  return { address, metrics: core.metrics, stopped: core.tasks.stopped, close: () => (stopping ??= stop()) };
 }

@@ -69,6 +69,10 @@ t.test('a webhook refuses with its own words, and may warn', async (t) => {
   const refused = await create('deny', 'refused');
   t.equal(outcome(refused), '403 admission webhook "deny.example.com" denied the request: admin may not CREATE');
   t.match(refused.headers['warning'], /think again/u);
+  const metrics = await cluster.server.metrics.text();
+  const rejected = 'type="validate",operation="CREATE",rejected="true"}';
+  t.match(metrics, `apiserver_admission_webhook_admission_duration_seconds_count{name="deny.example.com",${rejected}`);
+  t.match(metrics, `_controller_admission_duration_seconds_count{name="ValidatingAdmissionWebhook",${rejected}`);
 });
 
 t.test('a webhook that does not answer is passed over only where its configuration says so', async (t) => {

@@ -206,6 +206,12 @@ t.test('while the server is away it is unavailable, and everything else is there
   await client.patch(`${slices}/things-1`, { metadata: { labels: { asked: 'again' } } });
   t.match(await untilAvailability('FailedDiscoveryCheck'), { status: 'False' });
   t.equal((await client.get(`${root}/things`)).code, 503);
+  await client.get(`${root}/inventions`);
+  const { text: metrics } = await client.get('/metrics');
+  t.match(metrics, `aggregator_unavailable_apiservice{name="${name}"} 1`);
+  t.match(metrics, `aggregator_unavailable_apiservice_total{name="${name}",reason="FailedDiscoveryCheck"}`);
+  t.match(metrics, 'resource="things"');
+  t.notMatch(metrics, 'inventions', 'a resource that discovery does not list is no label');
   const { json } = await client.send('/apis', { headers: aggregated });
   t.match(
     json.items.find(({ metadata }) => metadata.name === 'example.com'),

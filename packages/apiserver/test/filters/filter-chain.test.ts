@@ -160,24 +160,54 @@ t.test('gRPC calls are counted in the same series as REST requests', async (t) =
   await t.rejects(grpcOf(t, undefined, server).resources.List({ ref }), rpcError(StatusCode.UNAUTHENTICATED));
   await leases.LeaseGrant({ TTL: 60 });
 
-  const lines = (await server.metrics.metrics()).split('\n');
-  const series = (name: string): string[] =>
-    lines.flatMap((line) => (line.startsWith(`${name}{`) ? line.slice(name.length) : [])).toSorted();
-  t.strictSame(series('apiserver_request_total'), [
-    '{verb="CREATE",resource="configmaps",code="201"} 3',
-    '{verb="CREATE",resource="configmaps",code="409"} 1',
-    '{verb="GET",resource="configmaps",code="404"} 1',
-    '{verb="LEASE",resource="",code="200"} 1',
-    '{verb="POST",resource="",code="401"} 1',
-    '{verb="WATCH",resource="configmaps",code="403"} 1',
+  const page = await server.metrics.text();
+  t.strictSame(seriesOf(page, 'apiserver_request_total'), [
+    'GET v1 configmaps resource apiserver 404: 1',
+    'POST /flotilla/elections 200: 1',
+    'POST 401: 1',
+    'POST v1 configmaps resource apiserver 201: 3',
+    'POST v1 configmaps resource apiserver 409: 1',
+    'WATCH v1 configmaps namespace apiserver 403: 1',
   ]);
-  t.strictSame(series('apiserver_request_duration_seconds_count'), [
-    '{verb="CREATE",resource="configmaps"} 4',
-    '{verb="GET",resource="configmaps"} 1',
-    '{verb="LEASE",resource=""} 1',
-    '{verb="POST",resource=""} 1',
+  t.strictSame(seriesOf(page, 'apiserver_request_duration_seconds_count'), [
+    'GET v1 configmaps resource apiserver: 1',
+    'POST /flotilla/elections: 1',
+    'POST v1 configmaps resource apiserver: 4',
   ]);
 });
+
+t.test("label values are kube-apiserver's, and none is the client's choice", async (t) => {
+  const server = await cluster.another();
+  const client = cluster.client(cluster.admin, server);
+  const headers = { 'content-type': 'application/apply-patch+yaml' };
+  const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'applied' } };
+  await client.send(`${configMaps}/applied?fieldManager=test&dryRun=All`, { method: 'PATCH', body, headers });
+  await client.send('/api/v1/configmaps');
+  await client.send('/readyz/etcd');
+  for (const method of ['PURGE', 'MKCOL']) await client.send(`/${method}`, { method });
+  const page = await server.metrics.text();
+  t.strictSame(seriesOf(page, 'apiserver_request_total'), [
+    'APPLY v1 configmaps resource apiserver All 201: 1',
+    'GET /readyz 200: 1',
+    'LIST v1 configmaps cluster apiserver 200: 1',
+    'other 404: 2',
+  ]);
+  t.strictSame(seriesOf(page, 'apiserver_response_sizes_count'), [
+    'GET /readyz: 1',
+    'LIST v1 configmaps cluster apiserver: 1',
+  ]);
+});
+
+/** Each series of a metric as its label values that are not empty, and its value. */
+function seriesOf(page: string, name: string): readonly string[] {
+  const series = [...page.matchAll(new RegExp(`^${name}\\{(.*)\\} (\\d+)$`, 'gmu'))];
+  const valuesOf = (labels = ''): string =>
+    labels
+      .split('"')
+      .filter((part, i) => i % 2 === 1 && part !== '')
+      .join(' ');
+  return series.map(([, labels, value]) => `${valuesOf(labels)}: ${value}`).toSorted();
+}
 
 t.test('a candidate does not escape its fence by impersonation', async (t) => {
   const identity = await cluster.authority.client('operator', ['system:masters']);
@@ -257,7 +287,5 @@ t.test('a gRPC call with an invalid token is recorded once', async (t) => {
     grpcOf(t, undefined, server).resources.List({ ref }, { metadata }),
     rpcError(StatusCode.UNAUTHENTICATED),
   );
-  t.strictSame((await server.metrics.metrics()).match(/^apiserver_request_total.*$/gmu), [
-    'apiserver_request_total{verb="POST",resource="",code="401"} 1',
-  ]);
+  t.strictSame(seriesOf(await server.metrics.text(), 'apiserver_request_total'), ['POST 401: 1']);
 });

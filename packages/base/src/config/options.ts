@@ -172,11 +172,3 @@ export function describeOptions(table: OptionTable, envPrefix?: string): string 
   const width = Math.max(...rows.map((row) => row.flag.length)) + 2;
   return rows.map((row) => row.flag.padEnd(width) + row.help).join('\n') + '\n';
 }
-
-/** The flag that enables a component's health and metrics endpoints. */
-export const healthAddressOption = {
-  kind: 'string',
-  placeholder: 'HOST:PORT',
-  help: 'Address to serve /healthz, /readyz and /metrics on, over plain HTTP. Default: disabled',
-  check: (value: string) => (/^.+:\d+$/u.test(value) ? undefined : `"${value}" is not an address like 127.0.0.1:10257`),
-} as const;

@@ -1,7 +1,6 @@
-/**
- * Prometheus metrics, as `@flotilla/base/metrics`: a separate entry point, because most processes serve no metrics and
- * need not load the library. Each running component has a registry of its own, so that several fit in one process.
- */
-export { Counter, Gauge, Histogram, Registry } from 'prom-client';
-export { type HealthServer, startHealthServer } from './health-server.ts';
-export { addProcessMetrics } from './process-metrics.ts';
+/** Prometheus metrics, as `@flotilla/base/metrics`. Each component has its own `Metrics`, so that several fit in one process. */
+export { type Endpoint, type EndpointOptions, type PlainResponse, createEndpoints } from './endpoints.ts';
+export { type Metric, type Sample, counterOf, expositionOf, expositionType, gaugeOf } from './exposition.ts';
+export { type CheckResult, type HealthMetrics, createHealthMetrics } from './health-metrics.ts';
+export { type Distribution, type Family, Metrics, type Tally, exponentialBuckets } from './metrics.ts';
+export { buildInfo, processMetrics } from './process-metrics.ts';

@@ -2,7 +2,7 @@
  * A cheap histogram for values that every call observes. An observation only adds to a bucket; the Prometheus format is
  * built when the metric is scraped.
  */
-import type { Histogram, Registry } from '@flotilla/base/metrics';
+import type { Histogram, Registry } from '@flotilla/base/prom-client';
 
 /** Takes the observations of one set of labels. */
 export interface Observer {

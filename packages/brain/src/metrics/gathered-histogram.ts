@@ -2,7 +2,7 @@
  * A cheap histogram for values that every write observes. Observations are buffered, and passed to the Prometheus
  * histogram when the buffer is full or the metric is scraped.
  */
-import { Histogram, type Registry } from '@flotilla/base/metrics';
+import { Histogram, type Registry } from '@flotilla/base/prom-client';
 
 /** The number of observations that are buffered. */
 const batch = 256;

@@ -1,5 +1,5 @@
 /** Metrics of a member's state. They are computed when they are read. */
-import { Counter, Gauge, type Registry } from '@flotilla/base/metrics';
+import { Counter, Gauge, type Registry } from '@flotilla/base/prom-client';
 
 /** The values at the moment they are read. */
 export interface MemberGauges {

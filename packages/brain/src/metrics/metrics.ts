@@ -1,5 +1,5 @@
 /** A member's metrics, under etcd's names, in a registry of its own. Gauges are computed when they are scraped. */
-import { Counter, Gauge, Histogram, Registry, addProcessMetrics } from '@flotilla/base/metrics';
+import { Counter, Gauge, Histogram, Registry, addProcessMetrics } from '@flotilla/base/prom-client';
 import type { Alarm, MembershipView } from '@flotilla/store';
 import { etcdserverpb } from '@flotilla/wire';
 import { clusterLevel, serverVersion } from '../cluster/version.ts';

@@ -2,7 +2,7 @@
  * The other members as metrics, under etcd's names and labels: which are known, which are reachable, and how often a
  * connection was lost.
  */
-import { Gauge, type Registry } from '@flotilla/base/metrics';
+import { Gauge, type Registry } from '@flotilla/base/prom-client';
 import type { MembershipView } from '@flotilla/store';
 import { idText } from '../log/startup-errors.ts';
 import { TalliedCounter } from './tallied-counter.ts';

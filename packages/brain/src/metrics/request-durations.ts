@@ -1,5 +1,5 @@
 /** How long requests take, under the names and labels of etcd. */
-import type { Registry } from '@flotilla/base/metrics';
+import type { Registry } from '@flotilla/base/prom-client';
 import type { EntryType } from '@flotilla/store';
 import { CountedHistogram, type Observer } from './counted-histogram.ts';
 

@@ -2,7 +2,7 @@
  * A cheap counter for what every call counts. Counting only adds to a number; Prometheus gets the sum when the metric
  * is scraped.
  */
-import { Counter, Gauge, type Registry } from '@flotilla/base/metrics';
+import { Counter, Gauge, type Registry } from '@flotilla/base/prom-client';
 
 export interface Tally {
   add(amount: number): void;

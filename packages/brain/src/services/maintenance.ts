@@ -1,5 +1,5 @@
 /** `etcdserverpb.Maintenance`: what operators ask of one member, and the alarms of all. */
-import type { Histogram } from '@flotilla/base/metrics';
+import type { Histogram } from '@flotilla/base/prom-client';
 import { type Alarm, toRpcError } from '@flotilla/store';
 import {
   type Handlers,

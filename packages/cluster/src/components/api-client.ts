@@ -1,9 +1,10 @@
 /** Flags and client lifecycle for the daemons that are clients of an API server. */
 import { hostname } from 'node:os';
 import { type ApiClient, type RenewableClient, createApiClient, createRenewableClient } from '@flotilla/api-client';
-import { type Logger, OperatingError, type OptionTable, type Running, endAfter, endAll } from '@flotilla/base';
+import { clientMetrics } from '@flotilla/api-client/monitoring';
+import { OperatingError, type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
-import type { HealthServer } from '@flotilla/base/metrics';
+import type { Metrics } from '@flotilla/base/metrics';
 import { type StartedDaemon, logLevelOption } from './component.ts';
 
 export const clientFlags = {
@@ -38,11 +39,13 @@ export interface ClientOptions {
   readonly fieldManager: string;
   /** A term ends with its connection, so a candidate keeps its first certificate. Default: the client follows its kubeconfig. */
   readonly campaigns?: true;
+  /** Takes the client's metrics. Default: none are recorded. */
+  readonly metrics?: Metrics | undefined;
 }
 
 /** @throws OperatingError `INVALID_OPTIONS` without a kubeconfig, and whatever `start` throws */
 export async function startWithClient(
-  { kubeconfig, transport, grpcEngine, fieldManager, campaigns }: ClientOptions,
+  { kubeconfig, transport, grpcEngine, fieldManager, campaigns, metrics }: ClientOptions,
   start: (client: ApiClient) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
   const file = requiredKubeconfig(kubeconfig);
@@ -52,6 +55,7 @@ export async function startWithClient(
     transport: transportNamed(transport),
     grpcEngine: grpcEngine === 'grpc-js' ? grpcEngine : 'builtin',
     fieldManager,
+    onCall: metrics && clientMetrics(metrics, server.server),
   } as const;
   return startOwning(
     campaigns ? createApiClient(options) : following(file, server, createRenewableClient(options)),
@@ -94,17 +98,6 @@ export async function startOwning(
   const running = await start(client).catch((error: unknown) => endAfter(error, [() => client.close()]));
   const { stopped, ready, shutdownMs } = running;
   return { stopped, ready, shutdownMs, close: () => endAll([() => running.close(), () => client.close()]) };
-}
-
-/** Adds an HTTP server for health and metrics to a daemon. The daemon is closed if `serve` fails. */
-export async function withHealth(
-  running: Running,
-  serve: () => Promise<HealthServer>,
-  logger: Logger,
-): Promise<Running> {
-  const health = await serve().catch((error: unknown) => endAfter(error, [() => running.close()]));
-  logger.info('health and metrics are served', { port: health.port });
-  return { stopped: running.stopped, close: () => endAll([() => health.close(), () => running.close()]) };
 }
 
 /** The default identity in leader election. It is unique among the processes of a cluster. */

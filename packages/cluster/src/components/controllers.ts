@@ -1,6 +1,5 @@
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { OperatingError, type OptionValues, durationMs, messageOf } from '@flotilla/base';
+import { OperatingError, type OptionValues, durationMs } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import {
   type ControllersOptions,
@@ -8,23 +7,26 @@ import {
   controllersOptions,
   localCloud,
   nodePortsCloud,
-  serveControllersHealth,
   startControllers,
 } from '@flotilla/controllers';
-import { defaultIdentity, grpcEngineFlag, startWithClient, withHealth } from './api-client.ts';
+import { metricsPorts } from '../spec.ts';
+import { defaultIdentity, grpcEngineFlag, startWithClient } from './api-client.ts';
 import { type Daemon, logLevelOf } from './component.ts';
+import { monitoringFlags, monitoringOf, readFlag } from './monitoring.ts';
 
-const table = { ...controllersOptions, ...grpcEngineFlag } as const;
+const table = { ...controllersOptions, ...grpcEngineFlag, ...monitoringFlags } as const;
 
 export const controllers: Daemon<typeof table> = {
   flags: table,
   async start(flags, { logger }) {
+    const { metrics, serve } = monitoringOf(flags, metricsPorts.controllers);
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags.transport,
       grpcEngine: flags['grpc-engine'],
       fieldManager: 'kube-controller-manager',
       campaigns: true,
+      metrics,
     } as const;
     const rootCa = await readFlag(flags, 'root-ca-file');
     const serviceAccountKey = await readFlag(flags, 'service-account-private-key-file');
@@ -52,11 +54,11 @@ export const controllers: Daemon<typeof table> = {
         certificateAuthority,
         kubeletServingAuthority,
         ...(certificateLifeMs !== undefined && { certificateLifeMs }),
+        metrics,
         logger: log,
       });
-      const address = flags['health-address'];
-      if (address === undefined) return manager;
-      return withHealth(manager, () => serveControllersHealth({ address, controllers: manager }), log);
+      const election = { name: 'kube-controller-manager', isLeader: () => manager.isLeader };
+      return serve(manager, { client, logger: log, election, readiness: () => manager.readiness() });
     });
   },
 };
@@ -70,20 +72,6 @@ function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud']
 function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {
   if (directory === undefined) return undefined;
   return { directory: resolve(directory), remove: removeTree };
-}
-
-/** Reads the file that a flag names. @throws OperatingError `INVALID_OPTIONS` */
-async function readFlag<T extends string>(
-  flags: Readonly<Partial<Record<T, string | undefined>>>,
-  name: T,
-): Promise<string | undefined> {
-  const file = flags[name];
-  if (file === undefined) return undefined;
-  try {
-    return await readFile(file, 'utf8');
-  } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `--${name}: ${messageOf(error)}`, { cause: error });
-  }
 }
 
 type Signer = 'cluster-signing' | 'cluster-signing-kubelet-serving';

@@ -71,6 +71,11 @@ export const clusterConfigSchema = mapping({
   dns: v.nullish(integer(0, 4), 2),
   /** A kubelet with its proxy is a node. */
   kubelets: list(mapping({ name, port }), 0, 200),
+  /** Name of a scheduler, controller manager, proxy or DNS server → the port of its metrics. Default: they serve none. */
+  metricsPorts: v.nullish(
+    v.record(v.string(), integer(1, 65_535), mustBe('a mapping from component names to ports')),
+    {},
+  ),
   /** `auto`: `sandbox` if a trial pod starts, else `process`. */
   runtime: v.nullish(oneOf(['auto', 'sandbox', 'process']), 'auto'),
   dualStack: v.nullish(boolean, false),
@@ -119,8 +124,26 @@ export function portUses(config: ClusterConfig): readonly PortUse[] {
 }
 
 /** A kubelet listens in its node's network, which is this machine's only with the process runtime. */
-export function kubeletPorts({ kubelets }: ClusterConfig): readonly PortUse[] {
-  return kubelets.map(({ name, port }, i) => ({ path: ['kubelets', i, 'port'], owner: name, port }));
+export function kubeletPorts(config: ClusterConfig): readonly PortUse[] {
+  return [
+    ...config.kubelets.map(({ name, port }, i) => ({ path: ['kubelets', i, 'port'], owner: name, port })),
+    ...metricsPortsOf(config, monitoredComponents(config).ofNodes),
+  ];
+}
+
+/** The names that `metricsPorts` may have. */
+export function monitoredComponents({ schedulers, controllers, dns, kubelets }: ClusterConfig) {
+  const numbered = (kind: string, length: number): string[] => Array.from({ length }, (_, i) => `${kind}-${i + 1}`);
+  return {
+    ofServers: [...numbered('scheduler', schedulers), ...numbered('controllers', controllers)],
+    ofNodes: [...kubelets.map(({ name }) => `${name}-proxy`), ...numbered('dns', dns)],
+  };
+}
+
+function metricsPortsOf({ metricsPorts }: ClusterConfig, names: readonly string[]): readonly PortUse[] {
+  return Object.entries(metricsPorts)
+    .filter(([name]) => names.includes(name))
+    .map(([name, port]) => ({ path: ['metricsPorts', name], owner: `${name}'s metrics`, port }));
 }
 
 export function controlPlanePorts(config: ClusterConfig): readonly PortUse[] {
@@ -131,6 +154,7 @@ export function controlPlanePorts(config: ClusterConfig): readonly PortUse[] {
       { path: ['brain', 'members', i, 'peerPort'], owner: `${name}'s peers`, port: peerPort },
     ]),
     ...config.apiServers.map(({ name, port }, i) => ({ path: ['apiServers', i, 'port'], owner: name, port })),
+    ...metricsPortsOf(config, monitoredComponents(config).ofServers),
   ];
 }
 

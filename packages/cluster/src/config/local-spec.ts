@@ -58,6 +58,7 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Clu
       ...(isSandbox ? sandboxNetwork(config) : { serviceCidr: network.serviceRange }),
       loadBalancerCidr: network.loadBalancerRange,
     },
+    metricsPorts: config.metricsPorts,
     timings: { ...nodeTimings, electionTtlSeconds },
     supervision: { processes: config.processes, restart: config.restart === 'always', logFiles: true },
   };

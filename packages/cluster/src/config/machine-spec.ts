@@ -1,6 +1,6 @@
 /** Turns a host's record into the spec of that one machine. `init` and `join` differ only in the record that they write. */
 import { ipAddressIn } from '@flotilla/base';
-import { type ClusterSpec, type ServerRole, type StoreSpec, type Timings, loopback } from '../spec.ts';
+import { type ClusterSpec, type ServerRole, type StoreSpec, type Timings, loopback, metricsPorts } from '../spec.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 
 /** All clusters of hosts have this name. It is part of the CAs' subjects. */
@@ -70,6 +70,12 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     controllers: ['*', 'rebalance-controller'],
     runtime: { ...record.runtime, keepPods: true },
     network: { podCidr, serviceCidr, dns: { address: ipAddressIn(serviceCidr, dnsService), servers: [] } },
+    metricsPorts: {
+      [`scheduler-${name}`]: metricsPorts.scheduler,
+      [`controllers-${name}`]: metricsPorts.controllers,
+      [`${name}-proxy`]: metricsPorts.proxy,
+      dns: metricsPorts.dns,
+    },
     timings: machineTimings,
     supervision: { processes: 'grouped', restart: true, retriesStart: true, logFiles: true },
   };

@@ -1,7 +1,7 @@
 /** Rules for a config beyond the shape of its fields. */
 import { type Ipv4Range, ipv4Text, parseIpv4Range } from '@flotilla/base';
 import type { Path, Report } from '@flotilla/base/schema';
-import { type ClusterConfig, portUses } from './cluster-config.ts';
+import { type ClusterConfig, monitoredComponents, portUses } from './cluster-config.ts';
 
 type AddressRange = Pick<Ipv4Range, 'first' | 'size'>;
 
@@ -51,6 +51,11 @@ function checkNames(config: ClusterConfig, report: Report): void {
   check(config.brain.members, ['brain', 'members']);
   check(config.apiServers, ['apiServers']);
   check(config.kubelets, ['kubelets']);
+  const monitored = Object.values(monitoredComponents(config)).flat();
+  for (const name of Object.keys(config.metricsPorts)) {
+    if (!monitored.includes(name))
+      report(['metricsPorts', name], `is not known here; known are ${monitored.join(', ')}`);
+  }
 }
 
 function checkNetwork(config: ClusterConfig, report: Report): void {

@@ -1,6 +1,7 @@
 /** The ports and programs that the node of a host needs. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { metricsPorts } from '../spec.ts';
 
 export const cniDirectory = '/etc/cni/net.d';
 
@@ -13,15 +14,18 @@ export interface NodePort {
   readonly purpose: string;
 }
 
-/** The ports that the data plane binds at the node's address. Only servers run the ingress controller. */
+/** The ports that the data plane and the metrics servers bind at the node's address. Only servers run the ingress controller. */
 export function nodePorts(role: 'server' | 'worker'): readonly NodePort[] {
   const { vxlan, dns, ingressHttp, ingressHttps } = dataPlanePorts;
   const ingress = role === 'server' ? [ingressHttp, ingressHttps] : [];
+  const monitored =
+    role === 'server' ? (['proxy', 'dns', 'scheduler', 'controllers'] as const) : (['proxy', 'dns'] as const);
   return [
     { protocol: 'udp', port: vxlan, purpose: 'the pod network (VXLAN)' },
     { protocol: 'udp', port: dns, purpose: 'cluster DNS' },
     { protocol: 'tcp', port: dns, purpose: 'cluster DNS' },
     ...ingress.map((port): NodePort => ({ protocol: 'tcp', port, purpose: 'the ingress controller' })),
+    ...monitored.map((kind): NodePort => ({ protocol: 'tcp', port: metricsPorts[kind], purpose: `metrics (${kind})` })),
   ];
 }
 

@@ -15,6 +15,7 @@ import {
   apiClient,
   isHost,
   kubeconfigOf,
+  monitoringOptions,
   nodeCredential,
 } from './planning.ts';
 
@@ -47,11 +48,14 @@ export function hostControllersOptions({ machine }: PlanInput): OptionsOf<typeof
   return { 'node-load-balancers': true, 'reserved-node-ports': reserved, 'node-volumes': true };
 }
 
-export function planHostDns({
-  machine: { host, address },
-  state,
-}: PlanInput): readonly Planned<OptionsOf<typeof dns>>[] {
-  const options = { kubeconfig: state.kubeconfigOf(nodeCredential), address, port: dataPlanePorts.dns };
+export function planHostDns(input: PlanInput): readonly Planned<OptionsOf<typeof dns>>[] {
+  const { host, address } = input.machine;
+  const options = {
+    kubeconfig: input.state.kubeconfigOf(nodeCredential),
+    address,
+    port: dataPlanePorts.dns,
+    ...monitoringOptions(input, { name: 'dns', address }),
+  };
   return host ? [{ ...apiClient, options }] : [];
 }
 

@@ -13,6 +13,7 @@ import {
   apiServersOf,
   finishesItsStart,
   kubeconfigOf,
+  monitoringOptions,
 } from './planning.ts';
 
 /** Dependencies of a component that uses the administrator's client from its start. */
@@ -43,7 +44,12 @@ export function planDns(input: PlanInput): readonly Planned<OptionsOf<typeof dns
   return spec.network.dns.servers.map((address, i) => ({
     ...apiClient,
     name: `dns-${i + 1}`,
-    options: { kubeconfig: kubeconfigOf(input, dnsIdentity), address, 'resolv-conf': state.resolver },
+    options: {
+      kubeconfig: kubeconfigOf(input, dnsIdentity),
+      address,
+      'resolv-conf': state.resolver,
+      ...monitoringOptions(input, { name: `dns-${i + 1}`, address }),
+    },
     enter: outputs.namespaces?.enterGateway,
     serves: `${address}:53`,
   }));

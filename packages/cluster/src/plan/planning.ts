@@ -99,6 +99,26 @@ export function certificate({ state }: ClusterInput, id: string): CertificateFil
   return certificateFiles(state.pki, id);
 }
 
+/**
+ * The options that make a daemon serve its metrics, if the spec gives it a port.
+ * @param serving the id of its serving certificate. Default: it signs one itself.
+ */
+export function monitoringOptions(
+  input: ClusterInput,
+  { name, address, serving }: { readonly name: string; readonly address: string; readonly serving?: string },
+) {
+  const port = input.spec.metricsPorts?.[name];
+  if (port === undefined) return {};
+  const files = serving === undefined ? undefined : certificate(input, serving);
+  return {
+    'secure-port': port,
+    'bind-address': address,
+    'client-ca-file': certificate(input, 'ca').certificate,
+    'tls-cert-file': files?.certificate,
+    'tls-private-key-file': files?.key,
+  };
+}
+
 /** With `authentication: 'tokens'`: the one certificate of all servers, and the file of all tokens. */
 export const sharedCertificate = 'shared';
 export const tokenFile = ({ state }: ClusterInput): string => join(state.pki, 'tokens.csv');

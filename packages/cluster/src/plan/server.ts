@@ -19,6 +19,7 @@ import {
   hasOwnMember,
   kubeconfigOf,
   memberUrl,
+  monitoringOptions,
   serverClient,
   sharedCertificate,
   storeEndpoints,
@@ -196,6 +197,7 @@ export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<type
     kubeconfig: kubeconfigOf(input, schedulerIdentity),
     identity: name,
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
+    ...monitoringOptions(input, { name, address: machine.address, serving: 'apiserver' }),
     'leader-elect-lease-duration': spec.timings.electionTtlSeconds,
   };
   return [{ ...serverClient(spec), name, options }];
@@ -212,6 +214,7 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
     kubeconfig: kubeconfigOf(input, controllersIdentity),
     identity: name,
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
+    ...monitoringOptions(input, { name, address: machine.address, serving: 'apiserver' }),
     controllers: spec.controllers,
     'leader-elect-ttl-seconds': spec.timings.electionTtlSeconds,
     'node-monitor-grace-seconds': spec.timings.monitorGraceSeconds,

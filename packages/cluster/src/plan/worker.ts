@@ -14,6 +14,7 @@ import {
   certificate,
   dualStack,
   kubeconfigOf,
+  monitoringOptions,
 } from './planning.ts';
 
 type KubeletOptions = OptionsOf<typeof kubelet>;
@@ -116,6 +117,7 @@ export function planProxy(input: PlanInput): readonly Planned<OptionsOf<typeof p
     'cluster-cidr': [spec.network.podCidr, ...podCidrs].filter((cidr) => cidr !== undefined),
     // The kernel does not NAT loopback addresses.
     'proxy-mode': spec.runtime?.type === 'process' ? 'userspace' : 'auto',
+    ...monitoringOptions(input, { name: `${name}-proxy`, address }),
     ...(machine.host && hostProxyOptions(input)),
   };
   // On a host the proxy sends DNS queries to the server beside it.

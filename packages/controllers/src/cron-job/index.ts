@@ -138,7 +138,7 @@ function jobName({ metadata }: CronJob, dueMs: number): string {
  * Other failures are thrown.
  */
 async function createJob(
-  { client, recorder }: ControllerContext,
+  { client, recorder, metrics, clock }: ControllerContext,
   { cronJob, dueMs }: { readonly cronJob: CronJob; readonly dueMs: number },
   signal: AbortSignal,
 ): Promise<Job | undefined> {
@@ -154,6 +154,7 @@ async function createJob(
   };
   try {
     const job = await client.resource(jobs).create(wanted, { signal });
+    metrics.cronJobSkew.with().observe((clock.wallMs() - dueMs) / 1000);
     recorder.record(cronJob, { type: 'Normal', reason: 'SuccessfulCreate', message: `Created job ${at.name}` });
     return job;
   } catch (error) {

@@ -11,6 +11,7 @@ import type { ApiClient, EventRecorder, Reconcile, ResourceType, WorkQueue } fro
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
 import type { EveryResource } from '../caches/every-resource.ts';
+import type { ControllerMetrics } from './metrics.ts';
 import type { ControllerSettings } from './settings.ts';
 
 /** `outdated` is the state before an update. The keys that it concerned must be reconciled too. */
@@ -31,6 +32,7 @@ export interface ControllerContext {
   readonly randomness: Randomness;
   readonly logger: Logger;
   readonly settings: ControllerSettings;
+  readonly metrics: ControllerMetrics;
   /** The controller's queue, for adding keys that do not come from a change. */
   readonly queue: WorkQueue;
   /**

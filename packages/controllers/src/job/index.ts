@@ -23,6 +23,7 @@ import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
 import { isActive, isReady } from '../pod/state.ts';
 import { type Count, countEnds } from './count.ts';
+import { type Sync, countProgress, timedSync } from './metrics.ts';
 import { type Outcome, conditionOf, deadlineInMs, interimTypes, isOver, outcomeOf } from './outcome.ts';
 import { isTracked, jobPod, trackingFinalizer } from './pod.ts';
 import { awaitingReplacement, planPods } from './plan.ts';
@@ -66,9 +67,11 @@ export const jobController: ControllerDefinition = {
       const orphans = tracking.filter((pod) => !job || isOver(job) || !isControlledBy(pod, job));
       await untrack(context, orphans, signal);
       if (!job || isOver(job)) return undefined;
-      if (!(await writer.settle(job, signal))) return { requeueAfterMs: recheckMs };
-      const owned = await dependentsOf(context, { owner: job, ownerKind, type: pods }, signal);
-      return await advance({ context, writer, statuses, job, owned, nowMs: clock.wallMs() }, signal);
+      return timedSync(context, job, async (sync) => {
+        if (!(await writer.settle(job, signal))) return { requeueAfterMs: recheckMs };
+        const owned = await dependentsOf(context, { owner: job, ownerKind, type: pods }, signal);
+        return await advance({ context, writer, statuses, job, owned, sync, nowMs: clock.wallMs() }, signal);
+      });
     };
   },
 };
@@ -79,6 +82,7 @@ interface State {
   readonly statuses: OwnWrites;
   readonly job: Job;
   readonly owned: readonly Pod[];
+  readonly sync: Sync;
   readonly nowMs: number;
 }
 
@@ -103,6 +107,7 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   if (!outcome) await untrack(context, plan.remove, signal);
   const removal = await writer.remove(job, plan.remove, signal);
   const made = dying ? [] : plan.create.map((wanted) => jobPod(writer, job, wanted));
+  state.sync.action = plan.remove.length > 0 ? 'pods_deleted' : made.length > 0 ? 'pods_created' : 'tracking';
   const { failure: creation } = await writer.create(job, made, signal);
 
   const kept = outcome || dying ? new Set() : awaitingReplacement(job, owned, count);
@@ -181,6 +186,7 @@ async function writeStatus(
   try {
     const written = await context.client.resource(jobs).updateStatus(reported, { signal });
     statuses.wrote(keyOf(job), written);
+    countProgress(context, { old: job, written });
     if (suspended !== wasSuspended) {
       const [reason, message] = suspended ? ['Suspended', 'Job suspended'] : ['Resumed', 'Job resumed'];
       context.recorder.record(job, { type: 'Normal', reason, message });

@@ -12,7 +12,7 @@ import { isReady } from '../pod/state.ts';
 import { readyOf, unknownConditions } from './conditions.ts';
 import { createHeartbeats, nodeLeaseNamespace } from './heartbeats.ts';
 import { hasEvictingTaint, wantedTaints } from './taints.ts';
-import { type Zones, createZones } from './zones.ts';
+import { type Zones, createZones, zoneOf } from './zones.ts';
 
 export const nodeLifecycleController: ControllerDefinition = {
   name: 'node-lifecycle-controller',
@@ -109,7 +109,7 @@ async function asUnknown(
 
 /** @returns when the taints must be looked at again, milliseconds from now. */
 async function writeTaints(
-  { client, clock }: ControllerContext,
+  { client, clock, metrics }: ControllerContext,
   { node, hasFailed, zones }: { readonly node: Node; readonly hasFailed: boolean; readonly zones: Zones },
   signal: AbortSignal,
 ): Promise<number> {
@@ -117,13 +117,15 @@ async function writeTaints(
   const asks = hasFailed && !holdsEverything && !hasEvictingTaint(node);
   const waitMs = asks ? zones.take(node) : undefined;
   const now = timestamp(clock.wallMs());
-  const taints = wantedTaints(node, { mayEvict: asks && waitMs === undefined, holdsEverything, now });
+  const mayEvict = asks && waitMs === undefined;
+  const taints = wantedTaints(node, { mayEvict, holdsEverything, now });
   const labels = withArchitectureLabels(node);
   if (taints || labels) {
     const metadata = labels ? { ...node.metadata, labels } : node.metadata;
     const spec = taints ? { ...node.spec, taints } : node.spec;
     await client.resource(nodes).update({ ...node, metadata, spec }, { signal });
   }
+  metrics.nodeEvictions.with(zoneOf(node)).add(mayEvict ? 1 : 0);
   return waitMs ?? Infinity;
 }
 

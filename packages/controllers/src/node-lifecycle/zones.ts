@@ -35,9 +35,11 @@ interface Health {
   readonly notReady: number;
 }
 
+/** `region:zone`; empty for a node that has neither. */
 export function zoneOf({ metadata }: Node): string {
   const { labels = {} } = metadata;
-  return `${labels['topology.kubernetes.io/region'] ?? ''}:${labels['topology.kubernetes.io/zone'] ?? ''}`;
+  const key = `${labels['topology.kubernetes.io/region'] ?? ''}:${labels['topology.kubernetes.io/zone'] ?? ''}`;
+  return key === ':' ? '' : key;
 }
 
 /** The nodes that may be emptied each second. */

@@ -21,6 +21,8 @@ export interface RenewalOptions {
   readonly logger: Logger;
   /** Called with each new certificate, which is already stored in its file. */
   onRenewed(pair: KeyPair): void;
+  /** Called after each attempt that has failed. */
+  onFailed?(): void;
 }
 
 /** Waits between attempts that failed: an approver that refuses now may be told to agree later. */
@@ -39,7 +41,7 @@ export async function keepRenewed(options: RenewalOptions, signal: AbortSignal):
 
 /** Requests a certificate until one is issued. @returns undefined if the signal was aborted first */
 export async function getCertificate(
-  { client, certificate, clock, randomness, logger, onRenewed }: Omit<RenewalOptions, 'kept'>,
+  { client, certificate, clock, randomness, logger, onRenewed, onFailed }: Omit<RenewalOptions, 'kept'>,
   signal: AbortSignal,
 ): Promise<KeyPair | undefined> {
   const backoff = createBackoff(retries, randomness);
@@ -53,6 +55,7 @@ export async function getCertificate(
       return pair;
     } catch (error) {
       if (signal.aborted) return undefined;
+      onFailed?.();
       logger.warn('failed to obtain a certificate', { signer, reason: messageOf(error) });
       await sleep(clock, backoff.nextMs(), signal);
     }

@@ -23,6 +23,8 @@ export interface EvictionsOptions {
   readonly usage: Usage;
   readonly disk: PodDiskOptions;
   readonly clock: Clock;
+  /** Called with the signal, such as `memory.available`, for which a pod is evicted. */
+  onPressureEviction(signal: string): void;
   readonly logger: Logger;
   /** Returns the pods of the node. */
   pods(): readonly Pod[];
@@ -130,6 +132,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     const { pod, usedBy } = victim;
     const graceSeconds = threshold.graceMs === 0 ? hardGraceSeconds : (settings?.maxPodGraceSeconds ?? 0);
     const message = evictionMessage(pod, { threshold, observations, usedBy });
+    options.onPressureEviction(threshold.signal);
     await evict({ pod, message, graceSeconds, isDisruption: true });
     return recheckMs;
   };

@@ -9,10 +9,11 @@ import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import type { Pod } from '@flotilla/api';
 import { type Clock, type Logger, codeOf, limitConnections, messageOf, tlsHandshakeTimeoutMs } from '@flotilla/base';
-import type { RuntimeService, StreamingService } from '@flotilla/cri';
+import { type HealthMetrics, type Metrics, expositionType } from '@flotilla/base/metrics';
+import type { RuntimeService, StatsService, StreamingService } from '@flotilla/cri';
 import { oneHandshake } from '@flotilla/wire';
-import { cadvisorMetrics, expositionType, resourceMetrics } from '../stats/exposition.ts';
-import { kubeletMetrics, probeMetrics, type PodProbeCount } from '../stats/own-metrics.ts';
+import { cadvisorMetrics, resourceMetrics } from '../stats/exposition.ts';
+import { probeMetrics, type PodProbeCount } from '../stats/own-metrics.ts';
 import { summaryOf } from '../stats/summary.ts';
 import type { Usage } from '../stats/usage.ts';
 import type { Access } from './access.ts';
@@ -34,6 +35,9 @@ export interface KubeletServerOptions {
   pods(): readonly Pod[];
   readonly nodeName: string;
   readonly usage: Usage;
+  readonly stats: StatsService;
+  readonly metrics: Metrics;
+  readonly slis: HealthMetrics;
   probeCounts(): readonly PodProbeCount[];
   /** For `/configz`. */
   readonly configuration: object;
@@ -140,14 +144,21 @@ interface ServedDocument {
 /** Documents that are answered at once and as a whole, by path. */
 const documents: Readonly<Record<string, (options: KubeletServerOptions) => ServedDocument | Promise<ServedDocument>>> =
   {
-    '/healthz': () => ({ type: 'text/plain', text: 'ok' }),
+    '/healthz': ({ slis }) => {
+      slis.record('healthz', [{ name: 'ping', problem: undefined }]);
+      return { type: 'text/plain', text: 'ok' };
+    },
     '/pods': ({ pods }) => json({ kind: 'PodList', apiVersion: 'v1', metadata: {}, items: pods() }),
     '/stats/summary': async ({ nodeName, usage }) => json(summaryOf(nodeName, await usage.read())),
     '/configz': ({ configuration }) => json({ kubeletconfig: configuration }),
-    '/metrics': async (options) => ({ type: expositionType, text: await kubeletMetrics(options) }),
+    '/metrics': async ({ metrics }) => ({ type: expositionType, text: await metrics.text() }),
+    '/metrics/slis': async ({ slis }) => ({ type: expositionType, text: await slis.text() }),
     '/metrics/probes': ({ probeCounts }) => ({ type: expositionType, text: probeMetrics(probeCounts()) }),
     '/metrics/resource': async ({ usage }) => ({ type: expositionType, text: resourceMetrics(await usage.read()) }),
-    '/metrics/cadvisor': async ({ usage }) => ({ type: expositionType, text: cadvisorMetrics(await usage.read()) }),
+    '/metrics/cadvisor': async ({ usage, stats }) => ({
+      type: expositionType,
+      text: cadvisorMetrics(await usage.read(), stats),
+    }),
   };
 
 function json(value: unknown): ServedDocument {

@@ -1,23 +1,10 @@
 /** Usage as Prometheus reads it: `/metrics/resource`, and `/metrics/cadvisor` with cAdvisor's names. */
 import { availableParallelism } from 'node:os';
+import { type Metric, type Sample, expositionOf } from '@flotilla/base/metrics';
+import type { StatsService } from '@flotilla/cri';
 import type { NetworkInterfaceUsage } from '@flotilla/linux';
+import { cgroupMetrics } from './cgroup-metrics.ts';
 import { podUsages, type ContainerUsage, type NodeUsage } from './usage.ts';
-
-interface Sample {
-  readonly labels: Readonly<Record<string, string>>;
-  readonly value: number;
-  /** Default: the time of the request. */
-  readonly atMs?: number;
-}
-
-export interface Metric {
-  readonly name: string;
-  readonly help: string;
-  readonly type: 'counter' | 'gauge';
-  readonly samples: readonly Sample[];
-}
-
-export const expositionType = 'text/plain; version=0.0.4; charset=utf-8';
 
 /** Returns the metrics that metrics-server and others that scale by usage read. */
 export function resourceMetrics(usage: NodeUsage): string {
@@ -56,7 +43,7 @@ export function resourceMetrics(usage: NodeUsage): string {
   ]);
 }
 
-export function cadvisorMetrics(usages: NodeUsage): string {
+export function cadvisorMetrics(usages: NodeUsage, stats: StatsService): string {
   const { atMs, machine, containers } = usages;
   const traffic = (name: string, help: string, value: (one: NetworkInterfaceUsage) => number): Metric => {
     const samples = podUsages(usages).flatMap(({ pod, containers: [first] }) =>
@@ -98,6 +85,22 @@ export function cadvisorMetrics(usages: NodeUsage): string {
       (one) => one.tx_bytes.value,
     ),
     traffic('container_network_transmit_errors_total', 'Errors while sending', (one) => one.tx_errors.value),
+    traffic('container_network_receive_packets_total', 'Packets received', (one) => one.rx_packets.value),
+    traffic(
+      'container_network_receive_packets_dropped_total',
+      'Packets dropped while receiving',
+      (one) => one.rx_dropped.value,
+    ),
+    traffic('container_network_transmit_packets_total', 'Packets transmitted', (one) => one.tx_packets.value),
+    traffic(
+      'container_network_transmit_packets_dropped_total',
+      'Packets dropped while sending',
+      (one) => one.tx_dropped.value,
+    ),
+    ...cgroupMetrics(
+      containers.map((usage) => ({ id: usage.id, labels: identityOf(usage) })),
+      stats,
+    ),
     gauge('container_processes', 'Processes of the container', ({ processes }) => processes),
     gauge('container_start_time_seconds', 'Start time of the container since the Unix epoch in seconds', startSeconds),
     {
@@ -134,25 +137,4 @@ function workingSetBytes(usage: ContainerUsage): number {
 
 function startSeconds({ startedAtMs }: ContainerUsage): number {
   return startedAtMs / 1_000;
-}
-
-export function expositionOf(metrics: readonly Metric[]): string {
-  return metrics
-    .filter(({ samples }) => samples.length > 0)
-    .map(({ name, help, type, samples }) => {
-      const lines = samples.map(
-        ({ labels, value, atMs }) => `${name}${labelsText(labels)} ${value}${atMs === undefined ? '' : ` ${atMs}`}`,
-      );
-      return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('\n')}\n`;
-    })
-    .join('');
-}
-
-function labelsText(labels: Readonly<Record<string, string>>): string {
-  const pairs = Object.entries(labels).map(([name, value]) => `${name}="${escaped(value)}"`);
-  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
-}
-
-function escaped(value: string): string {
-  return value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n');
 }

@@ -1,9 +1,17 @@
 /** Metrics of the kubelet itself (`/metrics`) and of its probes (`/metrics/probes`), under Kubernetes' names. */
-import { gitVersion, kubernetesVersion } from '@flotilla/api';
+import { gitVersion } from '@flotilla/api';
+import {
+  type Metric,
+  type Metrics,
+  buildInfo,
+  counterOf,
+  expositionOf,
+  gaugeOf,
+  processMetrics,
+} from '@flotilla/base/metrics';
 import type { RuntimeService } from '@flotilla/cri';
 import type { PodIdentity } from '../pod/pod-identity.ts';
 import type { ProbeCount } from '../probe/prober.ts';
-import { expositionOf, type Metric } from './exposition.ts';
 
 export interface PodProbeCount extends ProbeCount {
   readonly pod: PodIdentity;
@@ -14,11 +22,42 @@ export interface KubeletState {
   readonly runtime: RuntimeService;
 }
 
-export async function kubeletMetrics({ nodeName, runtime }: KubeletState): Promise<string> {
-  const [{ items: sandboxes }, { containers }, ofProcess] = await Promise.all([
+export type KubeletMetrics = ReturnType<typeof kubeletMetrics>;
+
+export function kubeletMetrics(metrics: Metrics, { nodeName, runtime }: KubeletState) {
+  metrics.collect(() => [
+    ...processMetrics(),
+    buildInfo(gitVersion),
+    gaugeOf('kubelet_node_name', 'Always 1; the label names the node', [{ labels: { node: nodeName }, value: 1 }]),
+  ]);
+  // A runtime that is down shows in its error counter, which must still be served.
+  metrics.collect(() => runningMetrics(runtime).catch(() => []));
+  return {
+    podSyncs: metrics.histogram({
+      name: 'kubelet_pod_worker_duration_seconds',
+      help: 'Duration of the sync of one pod in seconds',
+      labels: ['operation_type'],
+      buckets: [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
+    }),
+    podStarts: metrics.histogram({
+      name: 'kubelet_pod_start_duration_seconds',
+      help: 'Time from first seeing a pod until it runs, in seconds',
+      buckets: [
+        0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800, 2700, 3600,
+      ],
+    }),
+    evictions: metrics.counter({
+      name: 'kubelet_evictions',
+      help: 'Pods evicted under node pressure, by signal',
+      labels: ['eviction_signal'],
+    }),
+  };
+}
+
+async function runningMetrics(runtime: RuntimeService): Promise<readonly Metric[]> {
+  const [{ items: sandboxes }, { containers }] = await Promise.all([
     runtime.listPodSandbox({}),
     runtime.listContainers({}),
-    processMetrics(),
   ]);
   const running = new Set(
     sandboxes.filter(({ state }) => state === 'SANDBOX_READY').map(({ metadata }) => metadata.uid),
@@ -27,28 +66,10 @@ export async function kubeletMetrics({ nodeName, runtime }: KubeletState): Promi
     labels: { container_state: name },
     value: containers.filter(({ state }) => state === `CONTAINER_${name.toUpperCase()}`).length,
   }));
-  const build = { git_version: gitVersion, major: `${kubernetesVersion.major}`, minor: `${kubernetesVersion.minor}` };
-  const gauge = (name: string, help: string, samples: Metric['samples']): Metric => ({
-    name,
-    help,
-    samples,
-    type: 'gauge',
-  });
-  const own = expositionOf([
-    gauge('kubelet_node_name', 'Always 1; the label names the node', [{ labels: { node: nodeName }, value: 1 }]),
-    gauge('kubelet_running_containers', 'Containers by their state', byState),
-    gauge('kubelet_running_pods', 'Pods that have a running sandbox', [{ labels: {}, value: running.size }]),
-    gauge('kubernetes_build_info', 'Always 1; the labels name the version', [{ labels: build, value: 1 }]),
-  ]);
-  return `${own}${ofProcess}`;
-}
-
-/** Most kubelets are never asked, so the library is loaded at the first request. */
-async function processMetrics(): Promise<string> {
-  const { Registry, addProcessMetrics } = await import('@flotilla/base/metrics');
-  const registry = new Registry();
-  addProcessMetrics(registry);
-  return registry.metrics();
+  return [
+    gaugeOf('kubelet_running_containers', 'Containers by their state', byState),
+    gaugeOf('kubelet_running_pods', 'Pods that have a running sandbox', running.size),
+  ];
 }
 
 export function probeMetrics(counts: readonly PodProbeCount[]): string {
@@ -56,7 +77,5 @@ export function probeMetrics(counts: readonly PodProbeCount[]): string {
     labels: { container, namespace: pod.namespace, pod: pod.name, pod_uid: pod.uid, probe_type: kind, result },
     value: count,
   }));
-  return expositionOf([
-    { name: 'prober_probe_total', help: 'Cumulative number of probes by result', type: 'counter', samples },
-  ]);
+  return expositionOf([counterOf('prober_probe_total', 'Cumulative number of probes by result', samples)]);
 }

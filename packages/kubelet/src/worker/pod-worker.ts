@@ -29,6 +29,7 @@ import { isStatic } from '../pod/pod-source.ts';
 import { containerOf, graceSecondsOf } from '../pod/pod-spec.ts';
 import { readPodView, type PodView } from '../pod/pod-view.ts';
 import type { ProbeCount, ProbeListener, Prober } from '../probe/prober.ts';
+import type { KubeletMetrics } from '../stats/own-metrics.ts';
 import type { PodProgress } from '../status/pod-status.ts';
 import type { StatusManager } from '../status/status-manager.ts';
 import type { PodVolumes } from '../volume/pod-volumes.ts';
@@ -45,6 +46,7 @@ export interface PodWorkerOptions {
   readonly recordEvent: RecordPodEvent;
   /** True if a sync may have to pull images. */
   readonly pullsImages: boolean;
+  readonly metrics: KubeletMetrics;
   readonly clock: Clock;
   readonly logger: Logger;
   createParts(worker: WorkerHandle): PodParts;
@@ -102,6 +104,9 @@ export class PodWorker {
   #desired: DesiredState = 'run';
   #state: PodState = { name: 'new' };
   #killRequest: KillRequest | undefined;
+  #hasSynced = false;
+  /** When the pod was first seen; undefined once it has run. */
+  #pendingSinceMs: number | undefined;
   #resolveTerminated: () => void = () => undefined;
   /** Resolves when none of the pod's containers runs any more, or the worker has stopped. */
   readonly terminated = new Promise<void>((resolve) => {
@@ -114,6 +119,7 @@ export class PodWorker {
     this.#pod = pod;
     this.identity = identityOf(pod);
     this.#options = options;
+    if ((pod.status?.phase ?? 'Pending') === 'Pending') this.#pendingSinceMs = options.clock.monotonicMs();
     this.#parts = options.createParts({
       stopped: this.#stopped.signal,
       unwanted: AbortSignal.any([this.#stopped.signal, this.#unwanted.signal]),
@@ -211,7 +217,7 @@ export class PodWorker {
         await this.#admit();
         return 0;
       case 'running':
-        return this.#sync();
+        return this.#timedSync();
       case 'terminating':
         await this.#terminate(state);
         return 0;
@@ -225,6 +231,17 @@ export class PodWorker {
     const rejection = await this.#options.admission.admit(this.#pod, this.#stopped.signal);
     if (rejection) this.#fail(rejection);
     else this.#state = { name: 'running' };
+  }
+
+  async #timedSync(): Promise<number> {
+    const { metrics, clock } = this.#options;
+    const [operation, startedMs] = [this.#hasSynced ? 'sync' : 'create', clock.monotonicMs()];
+    this.#hasSynced = true;
+    try {
+      return await this.#sync();
+    } finally {
+      metrics.podSyncs.with(operation).observe((clock.monotonicMs() - startedMs) / 1000);
+    }
   }
 
   async #sync(): Promise<number> {
@@ -330,10 +347,14 @@ export class PodWorker {
 
   #report(view: PodView): void {
     if (this.#desired === 'forget') return;
-    const { statuses } = this.#options;
+    const { statuses, metrics, clock } = this.#options;
     const terminating = this.#state.name === 'terminating';
     const failure = this.#state.name === 'terminating' ? this.#state.failure : undefined;
-    statuses.set(this.#pod, this.#parts.statusOf({ pod: statuses.newest(this.#pod), view, terminating, failure }));
+    const status = this.#parts.statusOf({ pod: statuses.newest(this.#pod), view, terminating, failure });
+    statuses.set(this.#pod, status);
+    if (status.phase !== 'Running' || this.#pendingSinceMs === undefined) return;
+    metrics.podStarts.with().observe((clock.monotonicMs() - this.#pendingSinceMs) / 1000);
+    this.#pendingSinceMs = undefined;
   }
 
   #untilActiveDeadlineMs(): number {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type Pod, pods } from '@flotilla/api';
 import { type ApiClient, type MemoryServer, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, seededRandomness } from '@flotilla/base';
-import { Registry } from '@flotilla/base/metrics';
+import { Metrics } from '@flotilla/base/metrics';
 import {
   type SchedulerConfiguration,
   defaultConfiguration,
@@ -33,7 +33,7 @@ interface Fixture {
 }
 
 export async function cluster(t: Test, first: SchedulerConfiguration = defaultConfiguration): Promise<Fixture> {
-  const registry = new Registry();
+  const registry = new Metrics();
   const metrics = schedulerMetrics(registry);
   const clock = createManualClock();
   const randomness = seededRandomness(1);
@@ -71,7 +71,7 @@ export async function cluster(t: Test, first: SchedulerConfiguration = defaultCo
         release(error);
       };
     },
-    metrics: () => registry.metrics(),
+    metrics: () => registry.text(),
     run,
     pod: get,
     async place(name) {

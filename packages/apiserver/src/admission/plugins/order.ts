@@ -3,6 +3,7 @@ import { type KindRegistry } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ClusterDial } from '../../egress/dial.ts';
 import type { PluginSettings } from './configuration.ts';
+import type { AdmissionMetrics } from '../metrics.ts';
 import type { AdmissionPlugin } from '../plugin.ts';
 import {
   certificateApproval,
@@ -36,6 +37,7 @@ import { taintNodesByCondition } from './taint-nodes-by-condition.ts';
 import { mutatingPolicies } from '../policy/mutating.ts';
 import { validatingPolicies } from '../policy/validating.ts';
 import { mutatingWebhooks } from '../webhook/mutating.ts';
+import { webhookCaller } from '../webhook/review.ts';
 import { validatingWebhooks } from '../webhook/validating.ts';
 
 export interface PluginDependencies extends AccountDependencies {
@@ -45,6 +47,7 @@ export interface PluginDependencies extends AccountDependencies {
   readonly settings: PluginSettings;
   /** Connects to webhooks in the cluster's network. */
   readonly dial: ClusterDial;
+  readonly metrics: AdmissionMetrics;
 }
 
 /** Plugin names, as in `--enable-admission-plugins` and `--disable-admission-plugins`. */
@@ -60,6 +63,7 @@ function allPlugins({
   dial,
   givesTokens,
   kinds,
+  metrics,
   randomness,
   rights,
   settings,
@@ -88,9 +92,9 @@ function allPlugins({
     denyServiceExternalIPs,
     podTopologyLabels,
     mutatingPolicies(allows, kinds),
-    mutatingWebhooks(allows, dial),
+    mutatingWebhooks(allows, webhookCaller('admit', dial, metrics)),
     validatingPolicies(allows, kinds),
-    validatingWebhooks(allows, dial),
+    validatingWebhooks(allows, webhookCaller('validate', dial, metrics)),
     resourceQuota(clock),
   ];
 }

@@ -8,10 +8,9 @@ import {
   type MutatingWebhook,
   mutatingWebhookConfigurations,
 } from '@flotilla/api';
-import type { ClusterDial } from '../../egress/dial.ts';
 import { shownIn, withChange } from '../matching/shown.ts';
 import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type ClusterReader, isDue } from '../plugin.ts';
-import { type Answer, askWebhook, denial, unanswered } from './review.ts';
+import { type Answer, type AskWebhook, denial, unanswered } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
 /** @param text a JSON patch; empty: none. */
@@ -28,7 +27,7 @@ async function patched(attributes: AdmissionAttributes, kind: Kind, text: string
   }
 }
 
-export function mutatingWebhooks(allows: Allows, dial: ClusterDial): AdmissionPlugin {
+export function mutatingWebhooks(allows: Allows, askWebhook: AskWebhook): AdmissionPlugin {
   /** @returns undefined when the webhook does not answer, and its failure may be ignored. */
   const answerOf = async (
     { webhook, index }: ConfiguredWebhook<MutatingWebhook>,
@@ -36,7 +35,7 @@ export function mutatingWebhooks(allows: Allows, dial: ClusterDial): AdmissionPl
     cluster: ClusterReader,
   ): Promise<Answer | undefined> => {
     try {
-      return await askWebhook(webhook, { attributes, kind }, { dial, reader: cluster });
+      return await askWebhook(webhook, { attributes, kind }, cluster);
     } catch (error) {
       if (webhook.failurePolicy !== 'Ignore') throw unanswered(webhook.name, error);
       attributes.annotate(

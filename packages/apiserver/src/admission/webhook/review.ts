@@ -9,9 +9,11 @@ import {
   statusCodes,
 } from '@flotilla/api';
 import { isRecord, messageOf } from '@flotilla/base';
+import type { ClusterDial } from '../../egress/dial.ts';
 import { postJson, type WebhookNetwork } from '../../egress/post-json.ts';
 import { admissionRequest } from '../matching/request.ts';
-import type { AdmissionAttributes } from '../plugin.ts';
+import type { AdmissionMetrics, StepType } from '../metrics.ts';
+import type { AdmissionAttributes, ClusterReader } from '../plugin.ts';
 
 type Webhook = MutatingWebhook | ValidatingWebhook;
 
@@ -62,12 +64,23 @@ function readAnswer(review: unknown, { version, uid }: { readonly version: strin
   };
 }
 
+interface Question {
+  readonly attributes: AdmissionAttributes;
+  readonly kind: Kind;
+}
+
 /** @throws Error when the webhook gives no answer that can be used. */
-export async function askWebhook(
-  webhook: Webhook,
-  { attributes, kind }: { readonly attributes: AdmissionAttributes; readonly kind: Kind },
-  network: WebhookNetwork,
-): Promise<Answer> {
+export type AskWebhook = (webhook: Webhook, question: Question, reader: ClusterReader) => Promise<Answer>;
+
+export function webhookCaller(type: StepType, dial: ClusterDial, metrics: AdmissionMetrics): AskWebhook {
+  return (webhook, question, reader) => {
+    const { name, failurePolicy } = webhook;
+    const call = { name, type, operation: question.attributes.operation, failsClosed: failurePolicy !== 'Ignore' };
+    return metrics.webhook(call, () => askWebhook(webhook, question, { dial, reader }));
+  };
+}
+
+async function askWebhook(webhook: Webhook, { attributes, kind }: Question, network: WebhookNetwork): Promise<Answer> {
   const version = webhook.admissionReviewVersions.find((one) => one === 'v1' || one === 'v1beta1') ?? 'v1';
   const apiVersion = `admission.k8s.io/${version}`;
   const request = await admissionRequest(attributes, kind);

@@ -3,13 +3,12 @@
  * their order.
  */
 import { type ValidatingWebhook, validatingWebhookConfigurations } from '@flotilla/api';
-import type { ClusterDial } from '../../egress/dial.ts';
 import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
 import { tell } from './mutating.ts';
-import { type Answer, askWebhook, denial, unanswered } from './review.ts';
+import { type Answer, type AskWebhook, denial, unanswered } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
-export function validatingWebhooks(allows: Allows, dial: ClusterDial): AdmissionPlugin {
+export function validatingWebhooks(allows: Allows, askWebhook: AskWebhook): AdmissionPlugin {
   /** @throws ApiError when the webhook rejects, or must answer and does not. */
   const judge = async (
     { webhook, index }: ConfiguredWebhook<ValidatingWebhook>,
@@ -20,7 +19,7 @@ export function validatingWebhooks(allows: Allows, dial: ClusterDial): Admission
     if (!kind) return;
     let answer: Answer;
     try {
-      answer = await askWebhook(webhook, { attributes, kind }, { dial, reader: cluster });
+      answer = await askWebhook(webhook, { attributes, kind }, cluster);
     } catch (error) {
       if (webhook.failurePolicy !== 'Ignore') throw unanswered(webhook.name, error);
       attributes.annotate(`failed-open.validating.webhook.admission.k8s.io/round_0_index_${index}`, webhook.name);

@@ -1,6 +1,8 @@
 /** A kubelet's API client, with the certificates that the kubelet requests and rotates itself. */
 import { join } from 'node:path';
 import { type ApiClient, createRenewableClient } from '@flotilla/api-client';
+import { clientMetrics } from '@flotilla/api-client/monitoring';
+import type { Metrics } from '@flotilla/base/metrics';
 import type { Logger } from '@flotilla/base';
 import {
   type KubeletOptions,
@@ -17,6 +19,7 @@ interface NodeInput {
   readonly nodeName: string;
   /** PEM: the authorities that sign the cluster's certificates. */
   readonly authorities: string;
+  readonly metrics: Metrics;
   readonly logger: Logger;
 }
 
@@ -48,6 +51,7 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
     transport,
     grpcEngine: 'builtin',
     fieldManager: 'kubelet',
+    onCall: clientMetrics(input.metrics, credential.server),
   });
   const serving = servingCertificate(place, [nodeName, ...flags['node-ip'].split(',')]);
   const servesOwn = flags['rotate-server-certificates'];

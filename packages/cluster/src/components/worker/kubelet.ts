@@ -14,6 +14,7 @@ import {
   parseIpRange,
   parseResolverFile,
 } from '@flotilla/base';
+import { Metrics } from '@flotilla/base/metrics';
 import {
   awaitPodCidr,
   evictionSettings,
@@ -50,7 +51,8 @@ export const kubelet: Daemon<typeof table> = {
     const tls = await readTls(flags);
     const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
     const log = logger(logLevelOf(flags['log-level']));
-    const node = await openNodeClient(flags, { nodeName, authorities: tls.clientCa, logger: log });
+    const metrics = new Metrics();
+    const node = await openNodeClient(flags, { nodeName, authorities: tls.clientCa, metrics, logger: log });
     const clusterId = flags['cluster-id'] ?? 'default';
     const sandbox = flags.runtime === 'sandbox';
     return startOwning(node.client, async (client) => {
@@ -109,6 +111,7 @@ export const kubelet: Daemon<typeof table> = {
           anonymousAuth: flags['anonymous-auth'],
         },
         ownCertificates: node.ownCertificates,
+        metrics,
         labels,
         maxPods: flags['max-pods'],
         staticPodPath: flags['pod-manifest-path'],

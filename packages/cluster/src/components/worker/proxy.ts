@@ -1,20 +1,24 @@
 import { hostname } from 'node:os';
 import type { OptionTable } from '@flotilla/base';
 import { proxyModeOf, proxyOptions, startProxy } from '@flotilla/proxy';
+import { metricsPorts } from '../../spec.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
+import { monitoringFlags, monitoringOf, syncedCheck } from '../monitoring.ts';
 import { withSuspects } from './suspects.ts';
 
-const table = { ...proxyOptions, ...clientFlags } as const satisfies OptionTable;
+const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;
 
 export const proxy: Daemon<typeof table> = {
   flags: table,
   start(flags, { logger, clock }) {
     const log = logger(logLevelOf(flags['log-level']));
+    const { metrics, serve } = monitoringOf(flags, metricsPorts.proxy);
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],
       fieldManager: 'kube-proxy',
+      metrics,
     };
     return startWithClient(clientOptions, (client) =>
       withSuspects({ isEnabled: flags['probe-nodes'], client, clock, logger: log }, async (suspects) => {
@@ -27,9 +31,11 @@ export const proxy: Daemon<typeof table> = {
           nodeLoadBalancers: flags['node-load-balancers'],
           localDns: flags['local-dns'],
           suspects,
+          metrics,
           logger: log,
         });
-        return { stopped: running.stopped, ready: running.synced, close: () => running.close() };
+        const daemon = { stopped: running.stopped, ready: running.synced, close: () => running.close() };
+        return serve(daemon, { client, logger: log, readiness: syncedCheck(running.synced) });
       }),
     );
   },

@@ -114,7 +114,9 @@ t.test('CVE-2019-1002100: a JSON patch that doubles its object again and again i
 
 t.test('CVE-2020-8552: requests without a credential leave nothing behind in the metrics', async (t) => {
   const nobody = cluster.client();
-  const series = async (): Promise<number> => (await cluster.server.metrics.metrics()).split('\n').length;
+  // The server's own writes add series of admission at any time.
+  const series = async (): Promise<number> =>
+    (await cluster.server.metrics.text()).split('\n').filter((line) => !line.startsWith('apiserver_admission_')).length;
   const ask = async (from: number): Promise<void> => {
     for (let i = from; i < from + 40; i++) {
       const headers = { 'user-agent': `agent-${i}`, authorization: `Bearer wrong-${i}` };

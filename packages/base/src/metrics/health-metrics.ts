@@ -1,0 +1,39 @@
+/** `/metrics/slis`: the results of the health checks that were run, as Kubernetes' components report them. */
+import { Metrics } from './metrics.ts';
+import { processStartTime } from './process-metrics.ts';
+
+export interface CheckResult {
+  readonly name: string;
+  /** Undefined if the check passed. */
+  readonly problem: string | undefined;
+}
+
+export interface HealthMetrics {
+  /** @param type `healthz`, `livez` or `readyz` */
+  record(type: string, results: readonly CheckResult[]): void;
+  text(): Promise<string>;
+}
+
+export function createHealthMetrics(): HealthMetrics {
+  const metrics = new Metrics();
+  const latest = metrics.gauge({
+    name: 'kubernetes_healthcheck',
+    help: 'The latest result of a health check: 1 if it passed.',
+    labels: ['name', 'type'],
+  });
+  const total = metrics.counter({
+    name: 'kubernetes_healthchecks_total',
+    help: 'Health checks by result.',
+    labels: ['name', 'status', 'type'],
+  });
+  metrics.collect(() => [processStartTime]);
+  return {
+    record(type, results) {
+      for (const { name, problem } of results) {
+        latest.with(name, type).value = problem === undefined ? 1 : 0;
+        total.with(name, problem === undefined ? 'success' : 'error', type).add();
+      }
+    },
+    text: () => metrics.text(),
+  };
+}

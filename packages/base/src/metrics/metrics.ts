@@ -1,0 +1,130 @@
+/**
+ * The metrics of one component. A series is created by its first use, an observation only adds to numbers, and all
+ * else happens at scrape time. There are no timers. See docs/decisions/own-metrics-registry.md.
+ */
+import { type Labels, type Metric, type Sample, boundText, expositionOf } from './exposition.ts';
+
+/** One series of a counter or a gauge. */
+export class Tally {
+  value = 0;
+
+  add(amount = 1): void {
+    this.value += amount;
+  }
+
+  samples(labels: Labels): readonly Sample[] {
+    return [{ labels, value: this.value }];
+  }
+}
+
+/** One series of a histogram. */
+export class Distribution {
+  readonly #bounds: readonly number[];
+  /** Not cumulative. It ends at the highest bucket in use, which is one of the first for most series. */
+  #counts: number[] = [];
+  #sum = 0;
+
+  constructor(bounds: readonly number[]) {
+    this.#bounds = bounds;
+  }
+
+  observe(value: number): void {
+    let bucket = 0;
+    while (value > (this.#bounds[bucket] ?? Infinity)) bucket++;
+    if (bucket >= this.#counts.length)
+      this.#counts = Array.from({ length: bucket + 1 }, (_, i) => this.#counts[i] ?? 0);
+    this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1;
+    this.#sum += value;
+  }
+
+  samples(labels: Labels): readonly Sample[] {
+    let count = 0;
+    const buckets = [...this.#bounds, Infinity].map((bound, i) => {
+      count += this.#counts[i] ?? 0;
+      return { suffix: '_bucket', labels: { ...labels, le: boundText(bound) }, value: count };
+    });
+    return [...buckets, { suffix: '_sum', labels, value: this.#sum }, { suffix: '_count', labels, value: count }];
+  }
+}
+
+/** The series of one metric. `Names` are its label names. */
+export interface Family<Series, Names extends readonly string[]> {
+  /** The series with these label values, in the order of the names. Callers on a hot path may keep it. */
+  with(...values: { [Index in keyof Names]: string }): Series;
+}
+
+export interface MetricOptions<Names extends readonly string[]> {
+  readonly name: string;
+  readonly help: string;
+  /** Default: none. The metric then has its one series from the start. */
+  readonly labels?: Names;
+}
+
+export interface HistogramOptions<Names extends readonly string[]> extends MetricOptions<Names> {
+  /** Upper bounds, ascending. */
+  readonly buckets: readonly number[];
+}
+
+/** Computes metrics for one scrape. */
+export type Collector = () => readonly Metric[] | Promise<readonly Metric[]>;
+
+/** Limit per metric. Label values are bounded by their callers, but some by names that users choose. Further series are not served. */
+const seriesMax = 10_000;
+const separator = '\0';
+
+export class Metrics {
+  readonly #collectors: Collector[] = [];
+
+  counter<const Names extends readonly string[] = []>(options: MetricOptions<Names>): Family<Tally, Names> {
+    return this.#family('counter', options, () => new Tally());
+  }
+
+  gauge<const Names extends readonly string[] = []>(options: MetricOptions<Names>): Family<Tally, Names> {
+    return this.#family('gauge', options, () => new Tally());
+  }
+
+  histogram<const Names extends readonly string[] = []>(options: HistogramOptions<Names>): Family<Distribution, Names> {
+    return this.#family('histogram', options, () => new Distribution(options.buckets));
+  }
+
+  collect(collector: Collector): void {
+    this.#collectors.push(collector);
+  }
+
+  /** The response to a scrape. Rejects if a collector does. */
+  async text(): Promise<string> {
+    const collected = await Promise.all(this.#collectors.map(async (collect) => collect()));
+    return expositionOf(collected.flat());
+  }
+
+  #family<Series extends Tally | Distribution, Names extends readonly string[]>(
+    type: Metric['type'],
+    { name, help, labels }: MetricOptions<Names>,
+    create: () => Series,
+  ): Family<Series, Names> {
+    const names: readonly string[] = labels ?? [];
+    const all = new Map<string, Series>(names.length === 0 ? [['', create()]] : []);
+    const labelsOf = (key: string): Labels => {
+      const values = key.split(separator);
+      return Object.fromEntries(names.map((label, i) => [label, values[i] ?? '']));
+    };
+    this.collect(() => [{ name, help, type, samples: [...all].flatMap(([key, one]) => one.samples(labelsOf(key))) }]);
+    return {
+      with(...values) {
+        const key = values.join(separator);
+        const known = all.get(key);
+        if (known) return known;
+        const series = create();
+        if (all.size < seriesMax) all.set(key, series);
+        return series;
+      },
+    };
+  }
+}
+
+/** Like Go's `ExponentialBuckets`, with the same rounding. */
+export function exponentialBuckets(options: { start: number; factor: number; count: number }): readonly number[] {
+  const bounds: number[] = [];
+  for (let bound = options.start; bounds.length < options.count; bound *= options.factor) bounds.push(bound);
+  return bounds;
+}

@@ -1,0 +1,160 @@
+/** The flags and servers by which scheduler, controller manager, proxy and DNS are monitored. */
+import { readFile } from 'node:fs/promises';
+import { gitVersion } from '@flotilla/api';
+import { type ApiClient, createApiClient } from '@flotilla/api-client';
+import { type SecureServing, createDelegatedAccess, startMetricsServer } from '@flotilla/api-client/monitoring';
+import {
+  type EndStep,
+  type Logger,
+  OperatingError,
+  type OptionTable,
+  type OptionValues,
+  endAfter,
+  endAll,
+  markHandled,
+  messageOf,
+  systemClock,
+} from '@flotilla/base';
+import type { KeyPair } from '@flotilla/base/certificate';
+import { loadKubeconfig } from '@flotilla/base/kubeconfig';
+import {
+  type CheckResult,
+  type EndpointOptions,
+  Metrics,
+  buildInfo,
+  createEndpoints,
+  gaugeOf,
+  processMetrics,
+} from '@flotilla/base/metrics';
+import type { StartedDaemon } from './component.ts';
+
+const file = (help: string) => ({ kind: 'string', placeholder: 'FILE', help }) as const;
+
+export const monitoringFlags = {
+  'secure-port': {
+    kind: 'integer',
+    placeholder: 'PORT',
+    min: 0,
+    max: 65_535,
+    help: 'Port for health and metrics over HTTPS; 0 disables it. Default: the usual one if --bind-address is set, else 0',
+  },
+  'bind-address': { kind: 'string', placeholder: 'IP', help: 'Address for --secure-port. Default: 0.0.0.0' },
+  'tls-cert-file': file('Serving certificate for --secure-port. Default: a self-signed one'),
+  'tls-private-key-file': file('Key of --tls-cert-file'),
+  'client-ca-file': file('CA that verifies client certificates at --secure-port. Default: clients need a token'),
+  'authentication-kubeconfig': file('Kubeconfig for TokenReviews. Default: --kubeconfig'),
+  'authorization-kubeconfig': file('Kubeconfig for SubjectAccessReviews. Default: --kubeconfig'),
+  'health-address': {
+    kind: 'string',
+    placeholder: 'HOST:PORT',
+    help: 'Address for health and metrics over plain HTTP, without authentication. Default: disabled',
+    check: (value: string) =>
+      /^.+:\d+$/u.test(value) ? undefined : `"${value}" is not an address like 127.0.0.1:10257`,
+  },
+} as const satisfies OptionTable;
+
+type Flags = OptionValues<typeof monitoringFlags> & { readonly kubeconfig: string | undefined };
+
+export interface Monitored extends Omit<EndpointOptions, 'metrics'> {
+  readonly client: ApiClient;
+  readonly logger: Logger;
+  /** For a daemon that campaigns. */
+  readonly election?: { readonly name: string; isLeader(): boolean };
+}
+
+export interface Monitoring {
+  /** Undefined if the flags open no port. */
+  readonly metrics: Metrics | undefined;
+  /** Adds the servers to a daemon that has started. The daemon is closed if they fail to start. */
+  serve(daemon: StartedDaemon, monitored: Monitored): Promise<StartedDaemon>;
+}
+
+/** @param usualPort the port of the same component in Kubernetes */
+export function monitoringOf(flags: Flags, usualPort: number): Monitoring {
+  const { 'bind-address': bindAddress, 'health-address': plainAddress } = flags;
+  const securePort = flags['secure-port'] ?? (bindAddress === undefined ? 0 : usualPort);
+  if (securePort === 0 && plainAddress === undefined)
+    return { metrics: undefined, serve: (daemon) => Promise.resolve(daemon) };
+  const metrics = new Metrics();
+  metrics.collect(() => [...processMetrics(), buildInfo(gitVersion)]);
+  return {
+    metrics,
+    async serve(daemon, { client, logger, election, ...served }) {
+      if (election) metrics.collect(() => [leaderStatus(election)]);
+      const endpoints = createEndpoints({ ...served, metrics });
+      const ends: EndStep[] = [() => daemon.close()];
+      const listen = async (host: string, port: number, secure?: SecureServing): Promise<void> => {
+        const server = await startMetricsServer({ host, port, endpoints, secure, logger });
+        ends.unshift(() => server.close());
+        logger.info('health and metrics are served', { port: server.port });
+      };
+      try {
+        const [, host, port] = /^\[?(.+?)\]?:(\d+)$/u.exec(plainAddress ?? '') ?? [];
+        if (host !== undefined) await listen(host, Number(port));
+        if (securePort !== 0)
+          await listen(bindAddress ?? '0.0.0.0', securePort, await secureServing(flags, client, ends));
+      } catch (error) {
+        return endAfter(error, ends);
+      }
+      return { stopped: daemon.stopped, ready: daemon.ready, close: () => endAll(ends) };
+    },
+  };
+}
+
+/** The readiness of a daemon that serves once its caches are synced. */
+export function syncedCheck(synced: Promise<void>): () => readonly CheckResult[] {
+  let problem: string | undefined = 'the caches are not synced yet';
+  markHandled(synced.then(() => (problem = undefined)));
+  return () => [{ name: 'informer-sync', problem }];
+}
+
+function leaderStatus(election: NonNullable<Monitored['election']>) {
+  const sample = { labels: { name: election.name }, value: election.isLeader() ? 1 : 0 };
+  return gaugeOf('leader_election_master_status', '1 if this process leads the election.', [sample]);
+}
+
+/** @param ends gets the clients to close. @throws OperatingError `INVALID_OPTIONS` */
+async function secureServing(flags: Flags, own: ApiClient, ends: EndStep[]): Promise<SecureServing> {
+  const delegate = async (kubeconfig: string | undefined) => {
+    if (kubeconfig === undefined || kubeconfig === flags.kubeconfig) return createDelegatedAccess(own, systemClock);
+    const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
+    ends.push(() => client.close());
+    return createDelegatedAccess(client, systemClock);
+  };
+  const [certificate, key] = [await readFlag(flags, 'tls-cert-file'), await readFlag(flags, 'tls-private-key-file')];
+  if ((certificate === undefined) !== (key === undefined)) {
+    throw new OperatingError('INVALID_OPTIONS', '--tls-cert-file and --tls-private-key-file must be set together');
+  }
+  const { authenticate } = await delegate(flags['authentication-kubeconfig']);
+  const { allows } = await delegate(flags['authorization-kubeconfig']);
+  return {
+    keyPair: async () => (certificate !== undefined && key !== undefined ? { certificate, key } : selfSigned()),
+    clientCa: await readFlag(flags, 'client-ca-file'),
+    access: { authenticate, allows },
+  };
+}
+
+/** Nobody can verify it, so it need not expire. */
+async function selfSigned(): Promise<KeyPair> {
+  const { makeCertificate } = await import('@flotilla/base/certificate');
+  return makeCertificate({
+    subject: { commonName: 'localhost' },
+    purpose: { type: 'self-signed-server', hosts: ['localhost', '127.0.0.1'] },
+    notBefore: new Date('2020-01-01'),
+    notAfter: new Date('2049-01-01'),
+  });
+}
+
+/** Reads the file that a flag names. @throws OperatingError `INVALID_OPTIONS` */
+export async function readFlag<T extends string>(
+  flags: Readonly<Partial<Record<T, string | undefined>>>,
+  name: T,
+): Promise<string | undefined> {
+  const path = flags[name];
+  if (path === undefined) return undefined;
+  try {
+    return await readFile(path, 'utf8');
+  } catch (error) {
+    throw new OperatingError('INVALID_OPTIONS', `--${name}: ${messageOf(error)}`, { cause: error });
+  }
+}

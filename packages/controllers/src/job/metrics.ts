@@ -1,0 +1,43 @@
+/** Records what the Job controller does, with kube-controller-manager's label values. */
+import type { Job } from '@flotilla/api';
+import type { ControllerContext } from '../framework/controller.ts';
+import { conditionOf, isOver } from './outcome.ts';
+import { isIndexed } from './pod.ts';
+
+/** A sync in progress. It is `reconciling` while it waits for the cache to show earlier writes. */
+export interface Sync {
+  action: 'reconciling' | 'tracking' | 'pods_created' | 'pods_deleted';
+}
+
+const modeOf = (job: Job): string => (isIndexed(job) ? 'Indexed' : 'NonIndexed');
+
+export async function timedSync<T>(
+  { metrics, clock }: ControllerContext,
+  job: Job,
+  run: (sync: Sync) => Promise<T>,
+): Promise<T> {
+  const startedMs = clock.monotonicMs();
+  const sync: Sync = { action: 'reconciling' };
+  let result = 'error';
+  try {
+    const requeue = await run(sync);
+    result = 'success';
+    return requeue;
+  } finally {
+    metrics.jobSyncs.with(modeOf(job), result, sync.action).add();
+    metrics.jobSyncSeconds.with(modeOf(job), result, sync.action).observe((clock.monotonicMs() - startedMs) / 1000);
+  }
+}
+
+/** Counts what a status write has added. */
+export function countProgress({ metrics }: ControllerContext, { old, written }: { old: Job; written: Job }): void {
+  for (const result of ['succeeded', 'failed'] as const) {
+    // An Indexed Job that is scaled down loses successes.
+    const added = Math.max(0, (written.status?.[result] ?? 0) - (old.status?.[result] ?? 0));
+    metrics.jobPodsFinished.with(modeOf(old), result).add(added);
+  }
+  if (!isOver(written)) return;
+  const failed = conditionOf(written, 'Failed');
+  const reason = (failed ?? conditionOf(written, 'Complete'))?.reason ?? '';
+  metrics.jobsFinished.with(modeOf(old), failed ? 'failed' : 'succeeded', reason).add();
+}

@@ -1,0 +1,56 @@
+/** The metrics of cAdvisor that CRI does not report. They are read from the cgroups, and absent for a container without one. */
+import { basename } from 'node:path';
+import type { Metric } from '@flotilla/base/metrics';
+import type { StatsService } from '@flotilla/cri';
+import { type Cgroup, cgroupOf, readCgroupFile } from '@flotilla/linux';
+
+interface LabeledContainer {
+  readonly id: string;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+export function cgroupMetrics(containers: readonly LabeledContainer[], stats: StatsService): readonly Metric[] {
+  const read = containers.map(({ id, labels }) => ({ labels, figures: figuresOf(ownCgroup(id, stats)) }));
+  const samples = (figure: keyof ReturnType<typeof figuresOf>) =>
+    read.flatMap(({ labels, figures: { [figure]: value } }) => (value === undefined ? [] : { labels, value }));
+  return [
+    {
+      name: 'container_cpu_cfs_periods_total',
+      help: 'Elapsed CPU quota periods',
+      type: 'counter',
+      samples: samples('periods'),
+    },
+    {
+      name: 'container_cpu_cfs_throttled_periods_total',
+      help: 'Throttled CPU quota periods',
+      type: 'counter',
+      samples: samples('throttled'),
+    },
+    { name: 'container_memory_cache', help: 'Page cache in bytes', type: 'gauge', samples: samples('cache') },
+    { name: 'container_memory_swap', help: 'Swap usage in bytes', type: 'gauge', samples: samples('swap') },
+  ];
+}
+
+/** In a hierarchy where the container has no cgroup, its processes are in one that says nothing about it. */
+function ownCgroup(id: string, stats: StatsService): Cgroup {
+  const [pid] = stats.processesOf({ container_id: id });
+  return pid === undefined ? [] : cgroupOf(pid).filter(({ path }) => basename(path).includes(id));
+}
+
+function figuresOf(cgroup: Cgroup) {
+  const [cpu, memory] = [readCgroupFile(cgroup, 'cpu.stat'), readCgroupFile(cgroup, 'memory.stat')];
+  const periods = numberIn(cpu, /^nr_periods (\d+)/m);
+  // As in cAdvisor, a container without a CPU limit has neither figure.
+  const hasQuota = periods !== undefined && periods > 0;
+  return {
+    periods: hasQuota ? periods : undefined,
+    throttled: hasQuota ? numberIn(cpu, /^nr_throttled (\d+)/m) : undefined,
+    cache: numberIn(memory, /^(?:total_cache|file) (\d+)/m),
+    swap: numberIn(memory, /^total_swap (\d+)/m) ?? numberIn(readCgroupFile(cgroup, 'memory.swap.current'), /(\d+)/),
+  };
+}
+
+function numberIn(text: string, pattern: RegExp): number | undefined {
+  const [, digits] = pattern.exec(text) ?? [];
+  return digits === undefined ? undefined : Number(digits);
+}
