@@ -35,6 +35,7 @@ export interface ClusterShape {
   /** Default: `auto`. */
   readonly runtime?: 'sandbox' | 'process';
   readonly dualStack?: boolean;
+  readonly metricsPorts?: Readonly<Record<string, number>>;
   readonly electionTtlSeconds?: number;
   readonly monitorGraceSeconds?: number;
   /** Whether pods outlive `flotilla up`. Default: false. */
@@ -173,6 +174,7 @@ function configOf(shape: ClusterShape, octet: number): unknown {
     kubelets: named('node', shape.kubelets ?? 3),
     runtime: shape.runtime ?? 'auto',
     dualStack: shape.dualStack ?? false,
+    metricsPorts: shape.metricsPorts,
     electionTtlSeconds: shape.electionTtlSeconds ?? 5,
     nodes: { monitorGraceSeconds: shape.monitorGraceSeconds ?? 10, keepPods: shape.keepPods ?? false },
     network: {

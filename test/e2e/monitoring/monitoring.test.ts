@@ -1,0 +1,86 @@
+/** Every component is scraped as those of Kubernetes are. At full size the pods have a sandbox, and a real Prometheus scrapes too. */
+import { readFileSync } from 'node:fs';
+import { jobs, pods } from '@flotilla/api';
+import { sized } from '@flotilla/base/test/support/test-run';
+import t from 'tap';
+import { clientOf, kubectlOutput, pollApi } from '../support/objects.ts';
+import { missingTools } from '../support/tools.ts';
+import { testPrometheus } from './prometheus.ts';
+import { scrape, startMonitored } from './targets.ts';
+
+const facts = readFileSync(new URL('../../../test/e2e/monitoring/metrics.tsv', import.meta.url), 'utf8')
+  .split('\n')
+  .filter((line) => /^\w/.test(line))
+  .map((line) => {
+    const [component = '', path = '', name = '', type = '', labels = '', buckets = ''] = line.split('\t');
+    return { component, path, name, shape: { type, labels, buckets } };
+  });
+
+/** Nothing here makes these happen, so they may have a type but no series. */
+const mayBeEmpty =
+  /^(apiserver_requested_deprecated_apis|workqueue_retries_total|kubeproxy_network_programming_duration_seconds)$/;
+
+/** The type, the labels and the buckets of a metric, as metrics.tsv writes them; no labels if it has no series. */
+function shapeOf(page: string, name: string) {
+  const [, type] = new RegExp(`^# TYPE ${name} (\\w+)$`, 'm').exec(page) ?? [];
+  const series = page.match(new RegExp(`^${name}(_bucket|_sum|_count)?[{ ].*`, 'gm')) ?? [];
+  const pairs = series.flatMap((line) => [...line.matchAll(/[{,](\w+)="([^"]*)"/g)]);
+  const labels = new Set(pairs.map(([, label = '']) => label).filter((label) => label !== 'le'));
+  const buckets = new Set(pairs.filter(([, label]) => label === 'le').map(([, , bound]) => bound));
+  if (series.length === 0) return { type };
+  return { type, labels: [...labels].toSorted().join(',') || '-', buckets: [...buckets].join(' ') || '-' };
+}
+
+t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
+  const isFull = sized({ small: false, full: true });
+  const monitored = await startMonitored(t, isFull ? 'sandbox' : 'process');
+  const { cluster, targets } = monitored;
+  const client = await clientOf(cluster);
+  await pollApi('one Job is complete and the other runs', async () => {
+    const { status } = await client.resource(jobs).get({ namespace: 'default', name: 'short' });
+    const { items } = await client.resource(pods).list({ fieldSelector: 'status.phase=Running' });
+    return status?.completionTime !== undefined && items.length > 0;
+  });
+
+  await t.test('metrics need a user with the right, and health checks none', async (t) => {
+    const stranger = (await kubectlOutput(cluster, 'create', 'token', 'default')).trim();
+    for (const component of Object.keys(targets)) {
+      const codeOf = async (path: string, token: string) => (await scrape(monitored, { component, path, token })).code;
+      for (const path of ['/metrics', '/metrics/slis']) {
+        const codes = [await codeOf(path, ''), await codeOf(path, 'forged'), await codeOf(path, stranger)];
+        t.same(codes, [component === 'kubelet' ? 401 : 403, 401, 403], `${component} ${path}`);
+      }
+      if (component !== 'kubelet') t.equal(await codeOf('/healthz', ''), 200, `${component} /healthz`);
+    }
+  });
+
+  await t.test('/metrics/slis has the results of health checks', async (t) => {
+    await kubectlOutput(cluster, 'get', '--raw', '/api/v1/nodes/node-1/proxy/healthz');
+    for (const component of Object.keys(targets)) {
+      const { body } = await scrape(monitored, { component, path: '/metrics/slis' });
+      t.match(body, 'kubernetes_healthcheck{name="ping",type="healthz"} 1', component);
+    }
+  });
+
+  await t.test("metrics have Kubernetes' names, types, labels and buckets", async (t) => {
+    const pages = new Map<string, string>();
+    for (const { component, path, name, shape } of facts) {
+      const page = pages.get(component + path) ?? (await scrape(monitored, { component, path })).body;
+      pages.set(component + path, page);
+      const found = shapeOf(page, name);
+      const isExcused = mayBeEmpty.test(name) && found.labels === undefined;
+      t.strictSame(found, isExcused ? { type: shape.type } : shape, `${component} ${path} ${name}`);
+    }
+    const apiServer = pages.get('apiserver/metrics');
+    t.match(apiServer, /^apiserver_storage_objects\{resource="jobs.batch"\} 2$/m);
+    t.match(apiServer, /^apiserver_request_total\{verb="POST",[^}]*resource="pods",subresource="binding".*"201"\} 2$/m);
+    t.match(pages.get('controllers/metrics'), /^job_controller_jobs_finished_total\{.*result="succeeded".*\} 1$/m);
+    t.match(pages.get('controllers/metrics'), /^job_controller_job_pods_finished_total\{.*result="succeeded"\} 1$/m);
+    t.match(pages.get('scheduler/metrics'), 'leader_election_master_status{name="kube-scheduler"} 1');
+  });
+
+  if (!isFull) return;
+  await t.test('Prometheus scrapes and evaluates rules', { skip: missingTools('prometheus') }, (t) =>
+    testPrometheus(t, monitored),
+  );
+});

@@ -1,0 +1,127 @@
+/** A cluster in which every component serves metrics, with a workload, and the way to each of them. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { type AddressInfo, createServer } from 'node:net';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { nodes } from '@flotilla/api';
+import { type Cluster, type Teardown, longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
+import { apply, clientOf, kubectlOutput, serviceUrl } from '../support/objects.ts';
+
+export interface Monitored {
+  readonly cluster: Cluster;
+  /** Component → `host:port`. Only the sandbox runtime has `dns`. */
+  readonly targets: Readonly<Record<string, string>>;
+  /** The token of a ServiceAccount with the rights that docs/monitoring.md gives Prometheus. */
+  readonly token: string;
+  readonly caFile: string;
+}
+
+/** The components whose certificates the cluster's CA has issued for the addresses in `targets`. */
+export const verifiable: ReadonlySet<string> = new Set(['apiserver', 'scheduler', 'controllers']);
+
+const rbac = { apiVersion: 'rbac.authorization.k8s.io/v1', metadata: { name: 'prometheus' } };
+const rights = [
+  { apiVersion: 'v1', kind: 'ServiceAccount', metadata: rbac.metadata },
+  {
+    ...rbac,
+    kind: 'ClusterRole',
+    rules: [
+      { verbs: ['get'], nonResourceURLs: ['/metrics', '/metrics/*'] },
+      { verbs: ['get'], apiGroups: [''], resources: ['nodes/metrics'] },
+    ],
+  },
+  {
+    ...rbac,
+    kind: 'ClusterRoleBinding',
+    roleRef: { kind: 'ClusterRole', name: 'prometheus' },
+    subjects: [{ kind: 'ServiceAccount', name: 'prometheus', namespace: 'default' }],
+  },
+  {
+    ...rbac,
+    kind: 'ClusterRoleBinding',
+    metadata: { name: 'metrics-reviewers' },
+    roleRef: { kind: 'ClusterRole', name: 'system:auth-delegator' },
+    subjects: ['system:kube-proxy', 'system:kube-dns'].map((name) => ({ kind: 'User', name })),
+  },
+];
+
+function job(name: string, script: string): object {
+  const resources = { requests: { cpu: '10m' }, limits: { cpu: '200m' } };
+  const containers = [{ name: 'main', image: 'none', command: ['sh', '-c', script], resources }];
+  const spec = { restartPolicy: 'Never', terminationGracePeriodSeconds: 0, containers };
+  return { apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec: { template: { spec } } };
+}
+
+export async function startMonitored(t: Teardown, runtime: 'process' | 'sandbox'): Promise<Monitored> {
+  const [scheduler = 0, controllers = 0, proxy = 0] = await freePorts(3);
+  const dns = 9153;
+  const isSandbox = runtime === 'sandbox';
+  const metricsPorts = { 'scheduler-1': scheduler, 'controllers-1': controllers, 'node-1-proxy': proxy };
+  const cluster = await startCluster(t, {
+    ...smallCluster,
+    ...longTimeouts,
+    runtime,
+    metricsPorts: isSandbox ? { ...metricsPorts, 'dns-1': dns } : metricsPorts,
+  });
+  await apply(cluster, ...rights, job('short', 'true'), job('long', 'sleep 3600'));
+  const { status } = await (await clientOf(cluster)).resource(nodes).get({ name: 'node-1' });
+  const node = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '';
+  const reach = async (name: string, address: string, port = 0): Promise<string> =>
+    isSandbox ? publish(cluster, { name, address, port }) : `${address}:${port}`;
+  const targets = {
+    apiserver: cluster.running().apiServers[0]?.endpoint.replace('https://', '') ?? '',
+    scheduler: `127.0.0.1:${scheduler}`,
+    controllers: `127.0.0.1:${controllers}`,
+    kubelet: await reach('kubelet', node, status?.daemonEndpoints?.kubeletEndpoint?.Port),
+    proxy: await reach('proxy', node, proxy),
+    ...(isSandbox && { dns: await reach('dns', '10.243.0.2', dns) }),
+  };
+  const token = (await kubectlOutput(cluster, 'create', 'token', 'prometheus')).trim();
+  return { cluster, targets, token, caFile: join(dirname(cluster.kubeconfig), 'pki', 'ca.crt') };
+}
+
+/** Makes an address of the nodes' network reachable from this machine, as docs/monitoring.md says. */
+async function publish(
+  cluster: Cluster,
+  { name, address, port }: { name: string; address: string; port: number },
+): Promise<string> {
+  await apply(
+    cluster,
+    { apiVersion: 'v1', kind: 'Service', metadata: { name }, spec: { type: 'LoadBalancer', ports: [{ port }] } },
+    {
+      apiVersion: 'discovery.k8s.io/v1',
+      kind: 'EndpointSlice',
+      metadata: { name, labels: { 'kubernetes.io/service-name': name } },
+      addressType: 'IPv4',
+      endpoints: [{ addresses: [address] }],
+      ports: [{ name: '', port }],
+    },
+  );
+  return new URL(await serviceUrl(cluster, name)).host;
+}
+
+export async function freePorts(count: number): Promise<readonly number[]> {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const ports = servers.map((server) => (server.address() as AddressInfo).port);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return ports;
+}
+
+/** @param token empty: none. Default: that of Prometheus. */
+export async function scrape(
+  monitored: Monitored,
+  { component, path, token = monitored.token }: { component: string; path: string; token?: string },
+): Promise<{ readonly code: number; readonly body: string }> {
+  const request = get(`https://${monitored.targets[component]}${path}`, {
+    agent: false,
+    ca: readFileSync(monitored.caFile),
+    rejectUnauthorized: verifiable.has(component),
+    headers: token === '' ? {} : { authorization: `Bearer ${token}` },
+  });
+  const [response] = (await once(request, 'response')) as [IncomingMessage];
+  return { code: response.statusCode ?? 0, body: await text(response) };
+}
