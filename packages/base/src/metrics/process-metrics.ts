@@ -1,24 +1,51 @@
 /** The standard Prometheus process metrics, computed at scrape time. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { maxFileDescriptors } from '../file-descriptors.ts';
-import { type Metric, counterOf, gaugeOf } from './exposition.ts';
+import { type Metric, gaugeOf } from './exposition.ts';
 
+interface ProcessMetric extends Omit<Metric, 'samples'> {
+  read(): number;
+}
+
+const gauge = (name: string, help: string, read: () => number): ProcessMetric => ({ name, help, type: 'gauge', read });
+const counter = (name: string, help: string, read: () => number): ProcessMetric => ({
+  name,
+  help,
+  type: 'counter',
+  read,
+});
+
+const startedSeconds = Math.round(performance.timeOrigin / 1000);
 export const processStartTime = gaugeOf(
   'process_start_time_seconds',
   'Start time of the process since unix epoch in seconds.',
-  Math.round(performance.timeOrigin / 1000),
+  startedSeconds,
 );
 
+const portable = [
+  gauge(processStartTime.name, processStartTime.help, () => startedSeconds),
+  counter('process_cpu_seconds_total', 'Total user and system CPU time spent in seconds.', cpuSeconds),
+  gauge('process_resident_memory_bytes', 'Resident memory size in bytes.', () => process.memoryUsage.rss()),
+  gauge('nodejs_heap_size_used_bytes', 'Heap in use in bytes.', () => process.memoryUsage().heapUsed),
+  gauge('nodejs_external_memory_bytes', 'Memory outside the heap in bytes.', () => process.memoryUsage().external),
+];
+
+const linux = [
+  gauge('process_open_fds', 'Number of open file descriptors.', () => readdirSync('/proc/self/fd').length - 1),
+  gauge('process_max_fds', 'Maximum number of open file descriptors.', maxFileDescriptors),
+  gauge('process_virtual_memory_bytes', 'Virtual memory size in bytes.', virtualMemoryBytes),
+  // Linux counts these per network namespace, not per process.
+  counter('process_network_receive_bytes_total', 'Bytes received over the network.', () => networkBytes('InOctets')),
+  counter('process_network_transmit_bytes_total', 'Bytes sent over the network.', () => networkBytes('OutOctets')),
+];
+
+/** The metrics that this platform has, not yet read. */
+export function processReaders(): readonly ProcessMetric[] {
+  return process.platform === 'linux' ? [...portable, ...linux] : portable;
+}
+
 export function processMetrics(): readonly Metric[] {
-  const { rss, heapUsed, external } = process.memoryUsage();
-  return [
-    processStartTime,
-    counterOf('process_cpu_seconds_total', 'Total user and system CPU time spent in seconds.', cpuSeconds()),
-    gaugeOf('process_resident_memory_bytes', 'Resident memory size in bytes.', rss),
-    gaugeOf('nodejs_heap_size_used_bytes', 'Heap in use in bytes.', heapUsed),
-    gaugeOf('nodejs_external_memory_bytes', 'Memory outside the heap in bytes.', external),
-    ...(process.platform === 'linux' ? linuxMetrics() : []),
-  ];
+  return processReaders().map(({ name, help, type, read }) => ({ name, help, type, samples: [{ value: read() }] }));
 }
 
 /** `kubernetes_build_info`, with the labels that have a meaning outside Go. @param gitVersion such as `v1.36.0` */
@@ -26,17 +53,6 @@ export function buildInfo(gitVersion: string): Metric {
   const [major = '', minor = ''] = gitVersion.slice(1).split('.');
   const labels = { git_version: gitVersion, major, minor, platform: `${process.platform}/${process.arch}` };
   return gaugeOf('kubernetes_build_info', 'Always 1; the labels name the version.', [{ labels, value: 1 }]);
-}
-
-function linuxMetrics(): readonly Metric[] {
-  return [
-    gaugeOf('process_open_fds', 'Number of open file descriptors.', readdirSync('/proc/self/fd').length - 1),
-    gaugeOf('process_max_fds', 'Maximum number of open file descriptors.', maxFileDescriptors()),
-    gaugeOf('process_virtual_memory_bytes', 'Virtual memory size in bytes.', virtualMemoryBytes()),
-    // Linux counts these per network namespace, not per process.
-    counterOf('process_network_receive_bytes_total', 'Bytes received over the network.', networkBytes('InOctets')),
-    counterOf('process_network_transmit_bytes_total', 'Bytes sent over the network.', networkBytes('OutOctets')),
-  ];
 }
 
 function cpuSeconds(): number {
