@@ -1,6 +1,6 @@
 #!/bin/sh
 # Generates packages/wire/gen from proto/: static code without reflection or conversions, minified. Every process
-# loads wire.js, and nobody reads it; openapi.js and cri.js are loaded only by those who write those formats.
+# loads wire.js, and nobody reads it; openapi.js, cri.js and csi.js are loaded only by those who write those formats.
 set -eu
 cd "$(dirname "$0")/../../.."
 mkdir -p packages/wire/gen
@@ -28,3 +28,4 @@ printf 'export declare const descriptor: unknown;\n' >packages/wire/gen/descript
 generate wire proto/etcd/*.proto proto/grpc/*.proto proto/flotilla/*.proto
 generate openapi proto/openapi/*.proto
 generate cri proto/cri/*.proto proto/containerd/*.proto
+generate csi proto/csi/*.proto
