@@ -23,6 +23,8 @@ export interface NodeRuntime {
   hasProgram?(program: string): boolean;
   /** True if image volumes are supported. Default: a pod with one is rejected. */
   readonly mountsImages?: boolean;
+  /** True if the machine's mount at this path has not propagated to the runtime. Default: it shares the machine's mounts. */
+  missesMount?(path: string): boolean;
   /**
    * True if containers are plain host processes: their volumes are symlinks, and they run as this user unless they set
    * one. Default: volumes are mounted, and a container without an image starts as root.

@@ -21,7 +21,7 @@ const rejectedWithoutContainerd: readonly string[] = [
 /** A pod that sets one of these is rejected: none of its containers is started. */
 export const rejectedFieldsOf = {
   containerd: rejectedEverywhere,
-  sandbox: [...rejectedWithoutContainerd, 'VolumeMount.mountPropagation'],
+  sandbox: rejectedWithoutContainerd,
   // Containers are host processes, so they share the host's mount namespace anyway.
   process: rejectedWithoutContainerd,
 } as const;
@@ -44,6 +44,9 @@ const ignoredWithoutContainerd: readonly string[] = [
 
 /** Fields that the sandbox also rejects on a kernel without seccomp. */
 export const seccompFields: readonly string[] = ['PodSecurityContext.seccompProfile', 'SecurityContext.seccompProfile'];
+
+/** Fields that the sandbox also rejects for an ordinary user, who can't mount anything on the machine. */
+export const rootFields: readonly string[] = ['VolumeMount.mountPropagation'];
 
 /** Fields that a runtime also ignores when it has only one uid. */
 export const groupFields: readonly string[] = ['PodSecurityContext.fsGroup', 'PodSecurityContext.supplementalGroups'];

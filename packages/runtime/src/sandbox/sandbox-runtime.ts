@@ -2,7 +2,7 @@
  * The sandbox runtime: rootless pods with their own network, mounts, pids and hostname, on Linux, without a container
  * engine. Containers run an image or the host's programs. Pods die with the cluster namespaces, which the caller owns.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, type Logger, ipAddressIn, ipv4Number, ipv4Text } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService, StreamingService } from '@flotilla/cri';
@@ -11,13 +11,14 @@ import {
   claimDirectory,
   controllersOf,
   createSocketFactory,
+  isRootOfMachine,
   lockDirectory,
   userNamespaceOf,
 } from '@flotilla/linux';
 import { type CniSettings, type NodeIpv6, openCni } from '@flotilla/network';
 import { type RegistrySettings, createImages, imageDirectoryFor, openImageLibrary } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
-import { groupFields, ignoredFieldsOf, rejectedFieldsOf, seccompFields } from '../missing-fields.ts';
+import { groupFields, ignoredFieldsOf, rejectedFieldsOf, rootFields, seccompFields } from '../missing-fields.ts';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
 import { defaultPodMaxPids } from '../pod-cgroup.ts';
@@ -105,12 +106,17 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     images: images.service,
     hasProgram,
     mountsImages: true,
+    missesMount: (path) => !isSameInside(namespaces, realpathSync(path)),
     stats: processStats(containers, { clock, podsHaveNetworks: true }),
     streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers) }),
     fileOwners: users.hasOtherUsers ? fileOwners(users) : undefined,
     podsHaveOwnPorts: true,
     ignores: [...ignoredFieldsOf.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
-    rejects: [...rejectedFieldsOf.sandbox, ...(canLoadFilter() ? [] : seccompFields)],
+    rejects: [
+      ...rejectedFieldsOf.sandbox,
+      ...(canLoadFilter() ? [] : seccompFields),
+      ...(isRootOfMachine() ? [] : rootFields),
+    ],
     dial: namespaces.access.dial,
     notices: ({ signal }) =>
       notices.read(signal, processNotices(containers, { clock, signal, portsAreShared: false, limitsCpu })),
@@ -120,6 +126,11 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
       await library.close();
     },
   };
+}
+
+function isSameInside({ identity }: ClusterNamespaces, path: string): boolean {
+  const [outside, inside] = [statSync(path), statSync(`/proc/${identity.pid}/root${path}`, { throwIfNoEntry: false })];
+  return outside.dev === inside?.dev && outside.ino === inside.ino;
 }
 
 async function openLinks(options: SandboxRuntimeOptions, router: string): Promise<PodLinks> {

@@ -10,7 +10,7 @@ import { type Step, initArguments } from '../init/init.ts';
 import { type Users, dropPrivileges, firstSteps, userOf } from '../init/process-steps.ts';
 import { hasHostIpc, sharesIpc } from '../pod/pod-ipc.ts';
 import { hasHostPid } from '../pod/pod-processes.ts';
-import { type RootOptions, followsMachine, prepareRoot } from './container-root.ts';
+import { type RootOptions, followsMachine, prepareRoot, sharesWithMachine } from './container-root.ts';
 import { imageOf } from './image-root.ts';
 import { openTerminal } from './kernel-mounts.ts';
 import { type RootContext, defaultPath, standardPath } from './machine-root.ts';
@@ -20,6 +20,9 @@ import { type RootContext, defaultPath, standardPath } from './machine-root.ts';
  * a killed child. The shell's own "Killed" message is discarded.
  */
 const awaitFirst = 'exec 5>&2 2>/dev/null; (exec "$@" 2>&5 5>&-); exit $?';
+
+/** Gives the init program the machine's mount namespace as descriptor 4. */
+const passMachineMounts = 'exec "$@" 4</proc/self/ns/mnt';
 
 export interface StartOptions extends RootOptions {
   /** `nsenter` arguments that enter the pod's namespaces. */
@@ -34,8 +37,10 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
   const { tty = false } = config;
   const { uid, gid } = userOf(config);
   const root = prepareRoot(context, options);
+  const sharesMounts = config.mounts.some(sharesWithMachine);
   const steps: Step[] = [
     ['report_to', 3],
+    ...(sharesMounts ? [['hold_machine_mounts', 4] as const] : []),
     ...firstSteps(config),
     ['set_hostname', pod.config.hostname],
     ...root.begin,
@@ -51,8 +56,9 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
   // Only the init process of a new PID namespace needs a parent that waits for it.
   const parent = [...(tty ? [] : ['--pid']), 'sh', '-c', awaitFirst, 'sh'];
   return {
-    file: 'nsenter',
+    file: sharesMounts ? 'sh' : 'nsenter',
     args: [
+      ...(sharesMounts ? ['-c', passMachineMounts, 'sh', 'nsenter'] : []),
       ...enter,
       // The waiter stays in this process's PID namespace; its child is in the one that `enter` names.
       '--no-fork',

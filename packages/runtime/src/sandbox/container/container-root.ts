@@ -3,6 +3,7 @@ import { chmodSync, existsSync, mkdirSync, realpathSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { OperatingError, formatResolverFile } from '@flotilla/base';
 import type { Mount } from '@flotilla/cri';
+import { mountOf } from '@flotilla/linux';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
 import type { Users } from '../init/process-steps.ts';
@@ -73,7 +74,12 @@ function mountSettings(directory: string, context: ContainerContext): Step[] {
   });
 }
 
-/** True if host mounts propagate into the volume. A container's own mounts never propagate to the host. */
+/** True if the container's mounts in the volume propagate to the host, as those of a CSI driver must. */
+export function sharesWithMachine({ propagation }: Mount): boolean {
+  return propagation === 'PROPAGATION_BIDIRECTIONAL';
+}
+
+/** True if host mounts propagate into the volume. */
 export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): boolean {
   return propagation !== 'PROPAGATION_PRIVATE';
 }
@@ -83,6 +89,12 @@ function mountVolume(mount: Mount): Step {
   if (!existsSync(hostPath)) throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} does not exist`);
   // The kubelet has resolved a subPath. If it has a symlink now, a container put it there, and the step fails.
   const source = isSubPath ? hostPath : realpathSync(hostPath);
+  if (sharesWithMachine(mount)) {
+    if (mountOf(source)?.isShared === true)
+      return ['mount_shared', source, containerPath, volumeOptions(source, mount)];
+    const message = `${hostPath} is not on a shared mount: run "mount --make-rshared /" on the machine before Flotilla starts`;
+    throw new OperatingError('INVALID_CONTAINER', message);
+  }
   return ['mount_bind', source, containerPath, volumeOptions(source, mount), followsMachine(mount) ? 1 : 0];
 }
 

@@ -98,17 +98,49 @@ sub mount_sysfs {
   eval { mount_new('sysfs', '/sys', 'sysfs', $options); 1 } or $! == 1 ? mount_bind('/sys', '/sys', $options) : die $@;
 }
 
-# The source is a path without symlinks. It gets its flags at a staging point, which no container can reach.
-sub mount_bind {
-  my ($source, $path, $options, $propagates) = @_;
+# The source is a path without symlinks.
+sub open_source {
+  my ($source) = @_;
   my $opened = open_path($source, 0) or die "failed to open $source: $!\n";
   readlink(path_of($opened)) eq $source or die "failed to mount $source: it was replaced by a symlink\n";
-  my $stage = -d $opened ? 'stage' : 'stage-file';
+  ($opened, -d $opened ? 'stage' : 'stage-file');
+}
+
+# A volume gets its flags at a staging point, which no container can reach.
+sub leave_stage {
+  my ($stage, $source, $path, $options) = @_;
+  restrict($stage, $options);
+  my $target = open_in_root($path, !-d $stage);
+  try_mount($stage, path_of($target), '', 'move') or die "failed to mount $source at $path: $!\n";
+}
+
+sub mount_bind {
+  my ($source, $path, $options, $propagates) = @_;
+  my ($opened, $stage) = open_source($source);
   must_mount(path_of($opened), $stage, '', 'rbind');
   must_mount('', $stage, '', 'rprivate') unless $propagates;
-  restrict($stage, $options);
-  my $target = open_in_root($path, !-d $opened);
-  try_mount($stage, path_of($target), '', 'move') or die "failed to mount $source at $path: $!\n";
+  leave_stage($stage, $source, $path, $options);
+}
+
+# Perl marks the descriptor close-on-exec.
+my $machine;
+sub hold_machine_mounts { open $machine, '<&=', $_[0] or die "descriptor $_[0]: $!\n" }
+
+# Mounts propagate back only between peers, and this namespace has none of the machine's. So the volume is cloned in that one.
+sub mount_shared {
+  my ($source, $path, $options) = @_;
+  my ($here, $empty) = (open_path('.', 0), '');
+  open(my $own, '<', '/proc/self/ns/mnt') or die "/proc/self/ns/mnt: $!\n";
+  call('setns', fileno $machine, 0);
+  my ($opened, $stage) = open_source($source);
+  # OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE
+  my $tree = syscall(constant('open_tree'), fileno $opened, $empty, 0x89001);
+  $tree >= 0 or die "failed to clone the mount at $source: $!\n";
+  call('setns', fileno $own, 0);
+  chdir path_of($here) or die "chdir: $!\n";
+  # MOVE_MOUNT_F_EMPTY_PATH
+  call('move_mount', $tree, '', fileno $here, $stage, 4);
+  leave_stage($stage, $source, $path, $options);
 }
 
 sub make_read_only {

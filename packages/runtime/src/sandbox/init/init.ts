@@ -22,6 +22,8 @@ const syscalls: readonly Syscall[] = [
   'execve',
   'keyctl',
   'mount',
+  'move_mount',
+  'open_tree',
   'pivot_root',
   'prctl',
   'seccomp',
