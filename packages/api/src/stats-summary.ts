@@ -32,6 +32,12 @@ export interface FsStats {
   readonly inodesUsed: number;
 }
 
+export interface VolumeStats extends FsStats {
+  /** The volume's name in its pod. */
+  readonly name: string;
+  readonly pvcRef?: { readonly name: string; readonly namespace: string };
+}
+
 export interface ContainerStatsSummary {
   readonly name: string;
   readonly startTime: string;
@@ -55,6 +61,8 @@ export interface PodStatsSummary {
   readonly memory: MemoryStats;
   /** Absent for a pod without its own network namespace. */
   readonly network?: InterfaceStats & { readonly time: string; readonly interfaces: readonly InterfaceStats[] };
+  /** The CSI volumes whose driver reports their usage. */
+  readonly volume?: readonly VolumeStats[];
 }
 
 export interface NodeStatsSummary {

@@ -6,7 +6,7 @@
  * running or no process at all. The container runtime is passed in, and outlives the kubelet.
  */
 import { setMaxListeners } from 'node:events';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import type { Node } from '@flotilla/api';
 import { createEventRecorder, type ApiClient, type EventDraft, type EventRecorder } from '@flotilla/api-client';
 import {
@@ -15,6 +15,7 @@ import {
   type Running,
   type TaskGroup,
   createTaskGroup,
+  endAll,
   markHandled,
   systemClock,
   systemRandomness,
@@ -29,6 +30,8 @@ import { withRenewalMetrics, type Renewal } from './certificates/renewal-metrics
 import { configurationOf, kubeletDefaults } from './configuration.ts';
 import type { NodeDns } from './container/config/dns-config.ts';
 import { createSharedImages } from './container/shared-images.ts';
+import { csiRecordsIn } from './csi/layout.ts';
+import { createNodeCsi } from './csi/node-csi.ts';
 import { createEvictions } from './eviction/evictions.ts';
 import type { EvictionSettings } from './eviction/thresholds.ts';
 import type { Reserved } from './node/allocatable.ts';
@@ -44,6 +47,7 @@ import { kubeletMetrics, type KubeletMetrics } from './stats/own-metrics.ts';
 import { withOperationMetrics } from './stats/runtime-metrics.ts';
 import { startKubeletServer, type KubeletServer, type KubeletTls } from './server/kubelet-server.ts';
 import { createUsage, type Usage } from './stats/usage.ts';
+import type { NodeCsi } from './volume/csi-volumes.ts';
 import { keepNodeVolumes } from './volume/node-volumes.ts';
 
 export interface KubeletOptions {
@@ -67,6 +71,8 @@ export interface KubeletOptions {
   readonly podRoutes?: PodRouteSettings | undefined;
   /** Absolute path of the node's volumes of the built-in provisioner. Default: the node keeps none. */
   readonly volumeDirectory?: string | undefined;
+  /** Holds the sockets and mounts of CSI drivers. Default: `dataDirectory`. */
+  readonly csiDirectory?: string | undefined;
   /** DNS settings for the pods' /etc/resolv.conf. Default: the runtime's. */
   readonly dns?: NodeDns;
   readonly server: {
@@ -143,16 +149,31 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   const events = createEventRecorder({ client, component: 'kubelet', host: nodeName, clock, logger });
   const currentNode = (): Node | undefined => nodeStatus.current();
   const changed = (): void => nodeStatus.resync();
+  const group = createTaskGroup();
+  setMaxListeners(0, group.signal);
 
+  const csi = createNodeCsi({
+    directory: resolve(options.csiDirectory ?? dataDirectory),
+    recordsDirectory: csiRecordsIn(dataDirectory),
+    nodeName,
+    client,
+    runtime: nodeRuntime,
+    recordEvent: podEventRecorder(events),
+    currentNode,
+    group,
+    clock,
+    logger,
+  });
   const pods: PodManager = managePods(options, {
     node,
+    csi,
     events,
     currentNode,
     isShuttingDown: () => shutdown.isInProgress(),
     pressureRejectionOf: (pod) => evictions.rejectionOf(pod),
     clock,
   });
-  const { usage, imageGc, evictions } = manageResources(options, { pods, events, changed, clock });
+  const { usage, imageGc, evictions } = manageResources(options, { pods, csi, events, changed, clock });
   const shutdown = createNodeShutdown({
     periods: options.shutdownPeriods ?? [],
     pods: pods.list,
@@ -176,8 +197,6 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     logger,
   });
 
-  const group = createTaskGroup();
-  setMaxListeners(0, group.signal);
   const registered = nodeStatus.registered(group.signal);
   // If the kubelet closes early, a caller that does not await the registration must not get an unhandled rejection.
   markHandled(registered);
@@ -191,7 +210,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     if (options.stopPodsOnClose) await shutdown.run();
     await pods.close();
     await group.close();
-    if (options.stopPodsOnClose) await pods.stopAllPods(closeGraceSeconds);
+    if (options.stopPodsOnClose) await endAll([() => pods.stopAllPods(closeGraceSeconds), csi.unmountAll]);
     await routes?.close();
     events.close();
     await server.close();
@@ -210,12 +229,13 @@ function directoriesIn(dataDirectory: string): { readonly podsDirectory: string;
 }
 
 interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0], 'client' | 'pods'> {
+  readonly csi: NodeCsi;
   readonly events: EventRecorder;
   readonly clock: Clock;
 }
 
 /** The pod manager, behind its admission. */
-function managePods(options: MeteredOptions, { events, clock, ...admitting }: PodDependencies): PodManager {
+function managePods(options: MeteredOptions, { csi, events, clock, ...admitting }: PodDependencies): PodManager {
   const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
   const pods: PodManager = createPodManager({
     ...directoriesIn(options.dataDirectory),
@@ -229,6 +249,7 @@ function managePods(options: MeteredOptions, { events, clock, ...admitting }: Po
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
     sharedImages: options.imageServers && createSharedImages(client, options.imageServers),
     admission: createPodAdmission({ ...admitting, client, pods: () => pods.list() }),
+    csi,
     recordEvent: podEventRecorder(events),
     currentNode: admitting.currentNode,
     clock,
@@ -239,6 +260,7 @@ function managePods(options: MeteredOptions, { events, clock, ...admitting }: Po
 
 interface ResourceDependencies {
   readonly pods: PodManager;
+  readonly csi: NodeCsi;
   readonly events: EventRecorder;
   /** Called when the node's pressure conditions change. */
   readonly changed: () => void;
@@ -246,12 +268,12 @@ interface ResourceDependencies {
 }
 
 /** Usage statistics, and the two parts that reclaim resources: image garbage collection and evictions. */
-function manageResources(options: MeteredOptions, { pods, events, changed, clock }: ResourceDependencies) {
+function manageResources(options: MeteredOptions, { pods, csi, events, changed, clock }: ResourceDependencies) {
   const { nodeName, dataDirectory, runtime, imageGc: limits = defaultImageGcLimits, logger } = options;
   const { containers, images, stats } = runtime;
   const record = (event: EventDraft): void =>
     events.record({ apiVersion: 'v1', kind: 'Node', metadata: { name: nodeName, uid: nodeName } }, event);
-  const usage = createUsage({ runtime, directory: dataDirectory, clock });
+  const usage = createUsage({ runtime, directory: dataDirectory, volumesOf: csi.statsOf, clock });
   const imageGc = images && createImageGc({ runtime: containers, images, limits, record, clock, logger });
   const evictions = createEvictions({
     settings: options.eviction,

@@ -79,6 +79,11 @@ export const kubeletOptions = {
     placeholder: 'DIRECTORY',
     help: "Keep the node's PersistentVolumes of the built-in provisioner here; needs root, and --node-volumes on the controller manager",
   },
+  'csi-dir': {
+    kind: 'string',
+    placeholder: 'DIRECTORY',
+    help: "Directory of the CSI drivers' sockets and mounts, which their manifests call the kubelet directory. Default: --root-dir",
+  },
   'cni-conf-dir': {
     kind: 'string',
     default: '/etc/cni/net.d',

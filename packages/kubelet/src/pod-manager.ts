@@ -27,6 +27,7 @@ import { followStaticPods } from './static-pods/static-pods.ts';
 import type { KubeletMetrics } from './stats/own-metrics.ts';
 import { createStatusManager } from './status/status-manager.ts';
 import { createConfigWatches } from './volume/config-watches.ts';
+import type { NodeCsi } from './volume/csi-volumes.ts';
 import { openPodDirectories } from './volume/pod-directories.ts';
 import { createPodVolumes } from './volume/pod-volumes.ts';
 import { createPodTokens } from './volume/service-account-tokens.ts';
@@ -50,6 +51,7 @@ export interface PodManagerOptions {
   readonly seccompDefault: boolean;
   readonly sharedImages: SharedImages | undefined;
   readonly admission: PodAdmission;
+  readonly csi: NodeCsi;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -74,6 +76,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const { nodeRuntime, client, node, podsDirectory, logsDirectory, admission, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, stats, fileOwners, plainProcesses, ignores, rejects } = nodeRuntime;
   const { nodeName } = node;
+  const { csi } = options;
 
   const isPassable = plainProcesses !== undefined && fileOwners !== undefined;
   const directories = openPodDirectories({ onDisk: podsDirectory, isPassable });
@@ -81,7 +84,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const services = createServiceCache({ client, clock, logger });
   const configWatches = createConfigWatches({ client, clock, logger });
   const configs = createRuntimeConfigs({ ...options, services, plainProcesses });
-  const cleanup = createPodCleanup({ runtime, directories, logsDirectory });
+  const cleanup = createPodCleanup({ runtime, directories, csi, logsDirectory });
   const runHook = hookRunner({ runtime, dial, clock });
   const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
@@ -97,7 +100,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
     const mountsImages = nodeRuntime.mountsImages === true;
     const volumes = createPodVolumes(
-      { client, configWatches, tokens, directories, fileOwners, mountsImages, node, clock },
+      { client, configWatches, csi, tokens, directories, fileOwners, mountsImages, node, clock },
       wake,
     );
     const resizer = createResizer({ runtime, stats, rejectionOf: admission.admitResize });

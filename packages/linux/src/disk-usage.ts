@@ -18,27 +18,31 @@ export function addUsage(a: DirectoryUsage, b: DirectoryUsage): DirectoryUsage {
 const blockBytes = 512;
 const slash = Buffer.from('/');
 
-export async function directoryUsageOf(path: string): Promise<DirectoryUsage> {
+/** @param except a directory below `path` that is not entered */
+export async function directoryUsageOf(path: string, except = ''): Promise<DirectoryUsage> {
   try {
-    return await walked(path);
+    return await walked(path, Buffer.from(except));
   } catch (error) {
     // Directories can be nested deeper than PATH_MAX allows. `du` can handle that.
     if (codeOf(error) !== 'ENAMETOOLONG') throw error;
-    return { bytes: await du(path, '--block-size=1'), inodes: await du(path, '--inodes') };
+    return {
+      bytes: await du(path, ['--block-size=1', `--exclude=${except}`]),
+      inodes: await du(path, ['--inodes', `--exclude=${except}`]),
+    };
   }
 }
 
-async function du(path: string, unit: string): Promise<number> {
-  const { stdout } = await runProgram(['du', '--summarize', unit, '--', path]);
+async function du(path: string, flags: readonly string[]): Promise<number> {
+  const { stdout } = await runProgram(['du', '--summarize', ...flags, '--', path]);
   return Number.parseInt(stdout, 10) || 0;
 }
 
-async function walked(path: string): Promise<DirectoryUsage> {
+async function walked(path: string, except: Buffer): Promise<DirectoryUsage> {
   let total = noUsage;
   // Names need not be UTF-8.
   const waiting = [Buffer.from(path)];
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const stats = await ifReadable(lstat(next));
+    const stats = next.equals(except) ? undefined : await ifReadable(lstat(next));
     if (!stats) continue;
     total = addUsage(total, { bytes: stats.blocks * blockBytes, inodes: 1 });
     if (!stats.isDirectory()) continue;

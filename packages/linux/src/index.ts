@@ -20,7 +20,7 @@ export {
   writeCgroupFile,
 } from './cgroup.ts';
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
-export { isBelow, machineMounts, mountOf } from './machine-mounts.ts';
+export { isBelow, machineMounts, mountOf, unmountBelow } from './machine-mounts.ts';
 export { isInMemoryDirectory, openMemoryDirectory, removeMemoryDirectoriesBelow } from './memory-directory.ts';
 export { adjustOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';

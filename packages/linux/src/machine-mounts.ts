@@ -1,6 +1,9 @@
 /** The mounts that this process sees. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { isAbsolute, relative, sep } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { toolEnvironment } from './tools.ts';
 
 export interface MachineMount {
   readonly id: number;
@@ -45,6 +48,18 @@ export function mountOf(path: string): MachineMount | undefined {
   );
   // Of several mounts on one mount point, the last is visible.
   return holders.sort((a, b) => a.point.length - b.point.length).at(-1);
+}
+
+/** Detaches the mounts at and below a directory, so that nothing is deleted through them. @throws OperatingError `UNMOUNT_FAILED` */
+export async function unmountBelow(directory: string): Promise<void> {
+  if (!existsSync(directory)) return;
+  const real = realpathSync(directory);
+  const last = (): MachineMount | undefined => machineMounts().findLast(({ point }) => isBelow(point, real));
+  // One unmount may propagate to others, so the table is read again each time.
+  for (let mount = last(); mount; mount = last()) {
+    const { code, stderr } = await runProgram(['umount', '--lazy', mount.point], { env: toolEnvironment() });
+    if (code !== 0) throw new OperatingError('UNMOUNT_FAILED', `${mount.point} can't be unmounted: ${stderr.trim()}`);
+  }
 }
 
 function unescapeField(field: string): string {

@@ -1,12 +1,13 @@
 /** Removes all that Flotilla has put on a host, except the data of PersistentVolumes. Its supervisor must have stopped. */
-import { existsSync, readdirSync, realpathSync, rmdirSync } from 'node:fs';
+import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, codeOf } from '@flotilla/base';
-import { runProgram } from '@flotilla/base/child-process';
-import { isBelow, machineMounts, removeTree, toolEnvironment } from '@flotilla/linux';
+import { codeOf } from '@flotilla/base';
+import { removeTree, unmountBelow } from '@flotilla/linux';
+import { csiRecordsIn } from '@flotilla/kubelet';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
 import { endPods } from '../components/worker/kubelet-runtime.ts';
 import { cleanNodeNetwork } from '../node/pod-network.ts';
+import { hostCsiDirectory } from '../plan/data-plane.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 import type { MachineContext } from './context.ts';
 import { hasNodeRun } from './host-spec.ts';
@@ -20,7 +21,10 @@ export async function cleanMachine(
   const node = state.node(nodeName);
   if (hasNodeRun(state)) {
     await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
-    await unmountBelow(node);
+    // Another kubelet may own that directory, unless ours has had CSI volumes.
+    const csi = existsSync(csiRecordsIn(node)) ? ['pods', 'plugins'].map((name) => join(hostCsiDirectory, name)) : [];
+    // A volume may be a bind mount of the user's files, which must not be deleted through it.
+    for (const directory of [node, ...csi]) await unmountBelow(directory);
     await cleanNodeNetwork();
   }
   const directories = ['nodes', 'brain', 'images', 'shared-images', 'kubeconfigs'].map((name) => join(root, name));
@@ -36,18 +40,6 @@ async function removeContainerdPods(endpoint: string, report: MachineContext['re
   if (problem !== undefined) return report(`its pods were not removed, because ${problem}`);
   for (const error of await endContainerdPods(endpoint))
     report(`a pod is left in containerd (\`crictl rmp\` removes it): ${error}`);
-}
-
-/** A volume may be a bind mount of the user's files, which must not be deleted through it. */
-async function unmountBelow(directory: string): Promise<void> {
-  if (!existsSync(directory)) return;
-  const real = realpathSync(directory);
-  for (const { point } of machineMounts()
-    .filter((mount) => isBelow(mount.point, real))
-    .reverse()) {
-    const { code, stderr } = await runProgram(['umount', '--lazy', point], { env: toolEnvironment() });
-    if (code !== 0) throw new OperatingError('CLEAN_FAILED', `${point} can't be unmounted: ${stderr.trim()}`);
-  }
 }
 
 function removeIfEmpty(directory: string): void {

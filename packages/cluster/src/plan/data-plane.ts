@@ -19,6 +19,9 @@ import {
   nodeCredential,
 } from './planning.ts';
 
+/** The path that the manifests of CSI drivers name. It must be the same on every node, which the state directory is not. */
+export const hostCsiDirectory = '/var/lib/kubelet';
+
 export function hostKubeletOptions({ spec: { runtime, network }, state }: PlanInput): OptionsOf<typeof kubelet> {
   return {
     ...(runtime && { runtime: runtime.type }),
@@ -30,6 +33,7 @@ export function hostKubeletOptions({ spec: { runtime, network }, state }: PlanIn
     // The DNS server would be an open resolver on a machine with a public address.
     'private-ports': [String(dataPlanePorts.dns)],
     'volume-directory': state.volumes,
+    'csi-dir': hostCsiDirectory,
     'image-servers': state.apiServers,
   };
 }

@@ -17,6 +17,7 @@ import {
 } from '@flotilla/linux';
 import { identityOf, podLogDirectory } from '../pod/pod-identity.ts';
 import { terminationLogsOf } from '../pod/termination-message.ts';
+import { csiMountsName } from '../volume/csi-volumes.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {
@@ -45,7 +46,8 @@ export async function podDiskOf(
   const containers = new Map<string, DirectoryUsage>();
   const unlinked = new Map<string, UnlinkedFile>();
   // The pod's directory has only links to the volumes in memory.
-  let total = await usageOf([join(podsDirectory, uid), logs]);
+  const own = await directoryUsageOf(join(podsDirectory, uid), join(podsDirectory, uid, 'volumes', csiMountsName));
+  let total = addUsage(own, await directoryUsageOf(logs));
   for (const { id, name } of running) {
     const held = await unlinkedFilesOf(stats.processesOf({ container_id: id }));
     for (const file of held) unlinked.set(file.id, file);
@@ -73,7 +75,7 @@ export async function podDiskOf(
 }
 
 async function usageOf(directories: readonly string[]): Promise<DirectoryUsage> {
-  return (await Promise.all(directories.map(directoryUsageOf))).reduce(addUsage, noUsage);
+  return (await Promise.all(directories.map((path) => directoryUsageOf(path)))).reduce(addUsage, noUsage);
 }
 
 /** True if the file lay in a directory of the node whose path ends with `directory`: it is mounted, or used as it is. */

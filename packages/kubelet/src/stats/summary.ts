@@ -15,7 +15,11 @@ import type { DiskUsage } from './machine-usage.ts';
 import { podUsages, type ContainerUsage, type NodeUsage, type PodUsage } from './usage.ts';
 
 export function summaryOf(nodeName: string, usage: NodeUsage): StatsSummary {
-  return { node: nodeStats(nodeName, usage), pods: podUsages(usage).map(podStats) };
+  const pods = podUsages(usage).map((one) => {
+    const volume = usage.volumesOf(one.pod.uid);
+    return { ...podStats(one), ...(volume.length > 0 && { volume }) };
+  });
+  return { node: nodeStats(nodeName, usage), pods };
 }
 
 function nodeStats(nodeName: string, { atMs, machine, cpuRate, disk, imageDisk }: NodeUsage): NodeStatsSummary {

@@ -2,6 +2,7 @@
  * The usage of the node and its containers, read from machine and runtime when somebody asks. The node itself asks every 30 s (`evictions.ts`),
  * so that there is always an earlier reading to take a rate from.
  */
+import type { VolumeStats } from '@flotilla/api';
 import { createTtlCache, type Clock } from '@flotilla/base';
 import type { ContainerStats, NodeRuntime } from '@flotilla/cri';
 import type { NetworkInterfaceUsage } from '@flotilla/linux';
@@ -46,6 +47,7 @@ export interface NodeUsage extends NodeTotals {
   readonly cpuRate: CpuRate | undefined;
   /** The running containers. */
   readonly containers: readonly ContainerUsage[];
+  volumesOf(podUid: string): readonly VolumeStats[];
 }
 
 /** The running containers of one pod, one at least. */
@@ -71,6 +73,7 @@ export interface UsageOptions {
   /** Holds volumes and logs. */
   readonly directory: string;
   readonly clock: Clock;
+  volumesOf(podUid: string): readonly VolumeStats[];
 }
 
 export interface Usage {
@@ -110,7 +113,7 @@ async function readUsage(options: UsageOptions, rates: CpuRates): Promise<NodeUs
   });
   rates.keep(new Set([machineKey, ...usages.map(({ id }) => id)]));
   const cpuRate = rates.rateOf(machineKey, { atMs, totalNs: totals.machine.cpuNs }, 0);
-  return { ...totals, atMs, cpuRate, containers: usages };
+  return { ...totals, atMs, cpuRate, containers: usages, volumesOf: options.volumesOf };
 }
 
 interface ContainerFacts {

@@ -1,22 +1,48 @@
-/** Resolves persistent volume claims. The only volumes that a node can provide are paths on its machine. */
+/** Resolves persistent volume claims. */
 import { realpathSync } from 'node:fs';
-import { controllerOf, persistentVolumeClaims, persistentVolumes, type Pod, type Volume } from '@flotilla/api';
+import {
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  type Volume,
+  controllerOf,
+  persistentVolumeClaims,
+  persistentVolumes,
+} from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
+import { identityOf } from '../pod/pod-identity.ts';
 import { prepareHostPath } from './host-path.ts';
-
-/** The claim that a volume names, or that was made for it; undefined for other volumes. */
-export function claimOf({ metadata }: Pod, { name, persistentVolumeClaim, ephemeral }: Volume): string | undefined {
-  return persistentVolumeClaim?.claimName ?? (ephemeral ? `${metadata.name}-${name}` : undefined);
-}
 
 export interface ClaimRequest {
   readonly client: ApiClient;
-  readonly namespace: string;
-  readonly claim: string;
-  /** The uid of the pod for which the claim must have been made. Undefined: the pod names the claim itself. */
-  readonly owner: string | undefined;
+  readonly pod: Pod;
+  readonly volume: Volume;
   readonly signal: AbortSignal;
+}
+
+export interface BoundClaim {
+  readonly claim: PersistentVolumeClaim;
+  readonly persistentVolume: PersistentVolume;
+}
+
+/**
+ * The claim that a volume names, or that was made for it; undefined for other volumes.
+ * @throws OperatingError `MOUNT_FAILED` while it is not bound
+ */
+export async function readClaim({ client, pod, volume, signal }: ClaimRequest): Promise<BoundClaim | undefined> {
+  const { namespace, name: podName, uid } = identityOf(pod);
+  const name = volume.ephemeral ? `${podName}-${volume.name}` : volume.persistentVolumeClaim?.claimName;
+  if (name === undefined) return undefined;
+  const claim = await client.resource(persistentVolumeClaims).get({ namespace, name }, { signal });
+  if (volume.ephemeral && controllerOf(claim)?.uid !== uid) {
+    throw new OperatingError('MOUNT_FAILED', `PVC ${namespace}/${name} was not created for the pod (pod is not owner)`);
+  }
+  const { volumeName = '' } = claim.spec;
+  if (volumeName === '' || claim.status?.phase !== 'Bound') {
+    throw new OperatingError('MOUNT_FAILED', `error processing PVC ${namespace}/${name}: PVC is not bound`);
+  }
+  return { claim, persistentVolume: await client.resource(persistentVolumes).get({ name: volumeName }, { signal }) };
 }
 
 export interface ClaimedPath {
@@ -25,24 +51,9 @@ export interface ClaimedPath {
   readonly takesGroup: boolean;
 }
 
-/** @throws OperatingError `MOUNT_FAILED` while there is no such path */
-export async function prepareClaim({ client, namespace, claim, owner, signal }: ClaimRequest): Promise<ClaimedPath> {
-  const { metadata, spec, status } = await client
-    .resource(persistentVolumeClaims)
-    .get({ namespace, name: claim }, { signal });
-  if (owner !== undefined && controllerOf({ metadata })?.uid !== owner) {
-    throw new OperatingError(
-      'MOUNT_FAILED',
-      `PVC ${namespace}/${claim} was not created for the pod (pod is not owner)`,
-    );
-  }
-  const name = spec.volumeName ?? '';
-  if (name === '' || status?.phase !== 'Bound') {
-    throw new OperatingError('MOUNT_FAILED', `error processing PVC ${namespace}/${claim}: PVC is not bound`);
-  }
-  const volume = await client.resource(persistentVolumes).get({ name }, { signal });
-  const { hostPath, local } = volume.spec;
+/** For a PersistentVolume that is a path on the machine. @throws OperatingError `MOUNT_FAILED`, `VOLUME_UNSUPPORTED` */
+export function prepareClaimedPath({ metadata, spec: { hostPath, local } }: PersistentVolume): ClaimedPath {
   if (hostPath) return { path: prepareHostPath(hostPath), takesGroup: false };
   if (local) return { path: realpathSync(prepareHostPath({ path: local.path, type: 'Directory' })), takesGroup: true };
-  throw new OperatingError('VOLUME_UNSUPPORTED', `the volume ${name} is neither a hostPath nor a local volume`);
+  throw new OperatingError('VOLUME_UNSUPPORTED', `the volume ${metadata.name} is not a csi, hostPath or local volume`);
 }

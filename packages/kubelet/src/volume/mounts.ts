@@ -62,7 +62,7 @@ export function mountsOf(container: Container, { pod, volumes, volumeImages, var
 function isReadOnly({ spec }: Pod, name: string): boolean {
   const volume = spec.volumes?.find((one) => one.name === name);
   if (!volume) return false;
-  return projectionOf(volume) !== undefined || volume.persistentVolumeClaim?.readOnly === true;
+  return projectionOf(volume) !== undefined || (volume.persistentVolumeClaim ?? volume.csi)?.readOnly === true;
 }
 
 function depthOf({ container_path: path }: Mount): number {

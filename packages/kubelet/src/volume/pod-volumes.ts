@@ -10,8 +10,9 @@ import { readConfigObject, type ConfigObject, type ConfigObjectName } from '../p
 import type { DownwardNode } from '../pod/downward-api.ts';
 import { identityOf } from '../pod/pod-identity.ts';
 import { writeFilesAtOnce } from './atomic-files.ts';
-import { claimOf, prepareClaim } from './claims.ts';
+import { prepareClaimedPath, readClaim } from './claims.ts';
 import type { ConfigWatches } from './config-watches.ts';
+import type { NodeCsi } from './csi-volumes.ts';
 import { prepareEmptyDir } from './empty-dir.ts';
 import { prepareHostPath } from './host-path.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
@@ -26,16 +27,19 @@ export interface PodVolumes {
   /** Idempotent. @throws OperatingError `MOUNT_FAILED`, whose message names the volume */
   prepare(pod: Pod, signal: AbortSignal): Promise<VolumePaths>;
   /**
-   * Updates the projected files. @returns the milliseconds until the next token renewal
+   * Updates the projected files and the CSI volumes. @returns the milliseconds until the next token renewal
    * @throws OperatingError `MOUNT_FAILED`; the files then stay as they are
    */
   refresh(pod: Pod, signal: AbortSignal): Promise<number>;
+  /** Unmounts the CSI volumes. Idempotent. @throws OperatingError `UNMOUNT_FAILED` */
+  tearDown(pod: Pod): Promise<void>;
   close(): void;
 }
 
 export interface PodVolumesOptions {
   readonly client: ApiClient;
   readonly configWatches: ConfigWatches;
+  readonly csi: NodeCsi;
   readonly tokens: PodTokens;
   readonly directories: PodDirectories;
   /** Undefined if all containers run as one user. */
@@ -67,7 +71,7 @@ function isConfidential({ sources }: ProjectedVolumeSource): boolean {
 
 /** @param changed called when `refresh` has work to do */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
-  const { client, configWatches, tokens, directories, fileOwners, mountsImages, node, clock } = options;
+  const { client, configWatches, csi, tokens, directories, fileOwners, mountsImages, node, clock } = options;
   const objects = new Map<string, Followed>();
   /** Names of the volumes that were given to the pod's `fsGroup`. */
   const given = new Set<string>();
@@ -111,7 +115,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       pod,
       placement: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },
       read: (object) => read(object, signal),
-      token: (wanted) => tokens.get(pod, wanted, signal),
+      token: async (wanted) => (await tokens.get(pod, wanted, signal)).text,
     });
     const group = pod.spec.securityContext?.fsGroup;
     await writeFilesAtOnce(path, files, {
@@ -127,11 +131,12 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
 
   const prepareVolume = async (pod: Pod, volume: Volume, signal: AbortSignal): Promise<string> => {
     const { name, emptyDir, hostPath } = volume;
-    const { uid, namespace } = identityOf(pod);
+    const { uid } = identityOf(pod);
     const projection = projectionOf(volume);
     if (projection) return writeFiles(pod, { name, projection }, signal);
     if (hostPath) return prepareHostPath(hostPath);
-    const claim = claimOf(pod, volume);
+    const bound = await readClaim({ client, pod, volume, signal });
+    if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
     const { fsGroup: group, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
     /** Once only: a container that starts later finds the modes that the others have set. */
     const shared = async (path: string, { unlessGiven }: { readonly unlessGiven: boolean }): Promise<string> => {
@@ -140,9 +145,8 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       given.add(name);
       return path;
     };
-    if (claim !== undefined) {
-      const owner = volume.ephemeral ? uid : undefined;
-      const { path, takesGroup } = await prepareClaim({ client, namespace, claim, owner, signal });
+    if (bound) {
+      const { path, takesGroup } = prepareClaimedPath(bound.persistentVolume);
       if (!takesGroup || volume.persistentVolumeClaim?.readOnly === true) return path;
       return shared(path, { unlessGiven: fsGroupChangePolicy === 'OnRootMismatch' });
     }
@@ -165,6 +169,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     async prepare(pod, signal) {
       const paths = new Map<string, string>();
       isWaiting = true;
+      csi.expectDriver(pod);
       for (const volume of pod.spec.volumes ?? []) {
         const { name } = volume;
         // The runtime mounts an image when it creates a container.
@@ -176,6 +181,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       return paths;
     },
     async refresh(pod, signal) {
+      if (!isWaiting) csi.refresh(pod);
       const untilRenewalMs = (): number => Math.max(0, tokens.renewAtMs() - clock.wallMs());
       const isCurrent = pod === written && ![...objects.values()].some(isStale);
       if (isWaiting || (isCurrent && untilRenewalMs() > 0)) return untilRenewalMs();
@@ -187,6 +193,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       written = pod;
       return untilRenewalMs();
     },
+    tearDown: (pod) => csi.tearDown(identityOf(pod).uid),
     close() {
       for (const { leave } of objects.values()) leave();
       objects.clear();

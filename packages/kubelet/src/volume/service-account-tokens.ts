@@ -9,7 +9,7 @@ import { identityOf } from '../pod/pod-identity.ts';
 
 export interface PodTokens {
   /** @throws OperatingError `TOKEN_REFUSED` if there is no valid token and the request fails */
-  get(pod: Pod, wanted: ServiceAccountTokenProjection, signal: AbortSignal): Promise<string>;
+  get(pod: Pod, wanted: WantedToken, signal: AbortSignal): Promise<Token>;
   /** When the next token is due, by the wall clock; Infinity without tokens. */
   renewAtMs(): number;
 }
@@ -20,6 +20,8 @@ export interface PodTokensOptions {
   readonly randomness: Randomness;
   readonly logger: Logger;
 }
+
+type WantedToken = Pick<ServiceAccountTokenProjection, 'audience' | 'expirationSeconds'>;
 
 interface Token {
   readonly text: string;
@@ -42,18 +44,18 @@ export function createPodTokens(options: PodTokensOptions): PodTokens {
       const key = `${wanted.expirationSeconds ?? defaultSeconds} ${wanted.audience ?? ''}`;
       const known = tokens.get(key);
       const nowMs = clock.wallMs();
-      if (known && nowMs < known.renewAtMs) return known.text;
+      if (known && nowMs < known.renewAtMs) return known;
       try {
         const token = await requestToken(options, { pod, wanted, signal });
         tokens.set(key, token);
-        return token.text;
+        return token;
       } catch (error) {
         if (!known || nowMs >= known.expiresAtMs) {
           throw new OperatingError('TOKEN_REFUSED', `failed to fetch token: ${messageOf(error)}`, { cause: error });
         }
         logger.warn('failed to renew a ServiceAccount token', { ...identityOf(pod), reason: messageOf(error) });
         tokens.set(key, { ...known, renewAtMs: nowMs + retryMs });
-        return known.text;
+        return known;
       }
     },
     renewAtMs: () => Math.min(Infinity, ...[...tokens.values()].map(({ renewAtMs }) => renewAtMs)),
@@ -62,7 +64,7 @@ export function createPodTokens(options: PodTokensOptions): PodTokens {
 
 interface TokenRequest {
   readonly pod: Pod;
-  readonly wanted: ServiceAccountTokenProjection;
+  readonly wanted: WantedToken;
   readonly signal: AbortSignal;
 }
 

@@ -5,12 +5,13 @@ import type { Pod } from '@flotilla/api';
 import { removeLog, type RuntimeService } from '@flotilla/cri';
 import { identityOf, podLogDirectory } from '../pod/pod-identity.ts';
 import { attemptsOf, readPodView } from '../pod/pod-view.ts';
+import type { CsiVolumes } from '../volume/csi-volumes.ts';
 import type { PodDirectories } from '../volume/pod-directories.ts';
 
 export interface PodCleanup {
   /** Keeps the newest containers with their logs, and the newest sandbox. */
   removeDeadContainers(pod: Pod): Promise<void>;
-  /** Removes the pod's sandboxes, containers, volumes and logs. */
+  /** Removes the pod's sandboxes, containers, volumes and logs. Its CSI volumes must be unmounted. */
   removePod(pod: Pod): Promise<void>;
   /** Removes the volumes and logs of pods that were deleted while no kubelet ran. */
   removeOrphanedFiles(isOrphan: (uid: string) => boolean): Promise<void>;
@@ -19,13 +20,14 @@ export interface PodCleanup {
 export interface PodCleanupOptions {
   readonly runtime: RuntimeService;
   readonly directories: PodDirectories;
+  readonly csi: Pick<CsiVolumes, 'tearDownOrphans'>;
   readonly logsDirectory: string;
 }
 
 /** The newest attempt of a container, and the one before it for `logs --previous`. */
 const keptAttempts = 2;
 
-export function createPodCleanup({ runtime, directories, logsDirectory }: PodCleanupOptions): PodCleanup {
+export function createPodCleanup({ runtime, directories, csi, logsDirectory }: PodCleanupOptions): PodCleanup {
   return {
     async removeDeadContainers(pod) {
       const view = await readPodView(runtime, identityOf(pod).uid);
@@ -49,7 +51,8 @@ export function createPodCleanup({ runtime, directories, logsDirectory }: PodCle
       rmSync(podLogDirectory(logsDirectory, pod), { recursive: true, force: true });
     },
     async removeOrphanedFiles(isOrphan) {
-      for (const uid of directories.uids()) if (isOrphan(uid)) await directories.remove(uid);
+      const mounted = await csi.tearDownOrphans(isOrphan);
+      for (const uid of directories.uids()) if (isOrphan(uid) && !mounted.has(uid)) await directories.remove(uid);
       for (const name of existsSync(logsDirectory) ? readdirSync(logsDirectory) : []) {
         // The name is `<namespace>_<pod>_<uid>`.
         const [, , uid] = name.split('_');

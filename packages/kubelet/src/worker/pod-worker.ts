@@ -18,6 +18,7 @@ import {
   sleep,
   systemRandomness,
   timeoutSignal,
+  unlessAborted,
 } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { PodAdmission } from '../admission/admission.ts';
@@ -90,6 +91,7 @@ type DesiredState = 'run' | 'remove' | 'forget';
 const forceDeletedGraceSeconds = 1;
 /** A worker syncs at least this often, in case it missed an event. */
 const relistMs = 60_000;
+const unmountRetryMs = 5_000;
 /** How long the removal of a deleted pod waits for its final status to be written. */
 const finalStatusTimeoutMs = 10_000;
 
@@ -222,6 +224,7 @@ export class PodWorker {
         await this.#terminate(state);
         return 0;
       case 'terminated':
+        if (!(await this.#unmountVolumes())) return unmountRetryMs;
         return this.#desired === 'run' ? relistMs : this.#remove();
     }
   }
@@ -301,9 +304,21 @@ export class PodWorker {
     for (const { id } of sandboxes) await runtime.stopPodSandbox({ pod_sandbox_id: id });
     this.#report(await this.#view());
     // The files that caused the disk pressure must not stay on the node.
-    if (failure?.reason === 'Evicted') await cleanup.removePod(this.#pod);
+    if (failure?.reason === 'Evicted' && (await this.#unmountVolumes())) await cleanup.removePod(this.#pod);
     this.#state = { name: 'terminated' };
     this.#resolveTerminated();
+  }
+
+  /** Returns false while a volume is still mounted. The pod's files must stay until then. */
+  async #unmountVolumes(): Promise<boolean> {
+    const { signal } = this.#stopped;
+    try {
+      await unlessAborted(this.#parts.volumes.tearDown(this.#pod), signal);
+      return true;
+    } catch (error) {
+      if (!signal.aborted) this.#warn('FailedUnmount', messageOf(error));
+      return false;
+    }
   }
 
   async #remove(): Promise<number | 'gone'> {

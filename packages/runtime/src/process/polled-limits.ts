@@ -161,7 +161,7 @@ async function unmappedBytesOf(one: Watched, { pids, init, pod }: Surroundings):
   if (hasOwnIpc && !mounts.some(({ container_path: path }) => isBelow('/dev/shm', path))) {
     directories.add(`/proc/${init}/root/dev/shm`);
   }
-  const usages = await Promise.all([...directories].map(directoryUsageOf));
+  const usages = await Promise.all([...directories].map((path) => directoryUsageOf(path)));
   const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init) : 0);
   const ofOthers = sum(pod, (other) => (other === one ? 0 : memoryLimitOf(other)));
   const unlinked = (await unlinkedFilesOf(pids)).filter(({ isInMemory }) => isInMemory);

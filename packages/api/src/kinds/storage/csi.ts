@@ -22,7 +22,6 @@ import { driverNameErrors } from '../../volume/sources.ts';
 import { driverErrors, requiredParameterErrors } from './drivers.ts';
 
 const shared = { group: 'storage.k8s.io', version: 'v1', nameRule: dnsSubdomainProblems } as const;
-const notice = 'storage drivers are not used yet: the kubelet of Flotilla mounts no volume of a driver';
 
 const updatePeriodMinSeconds = 10;
 
@@ -60,7 +59,6 @@ export const csiDrivers = defineKind<CSIDriver>({
   plural: 'csidrivers',
   namespaced: false,
   model: modelOf('storage/v1', 'CSIDriver'),
-  notice,
   columns: [
     nameColumn,
     boolean(
@@ -101,6 +99,10 @@ export const csiDrivers = defineKind<CSIDriver>({
       object.spec,
     ),
   }),
+  warnings: ({ spec }) =>
+    spec.preventPodSchedulingIfMissing === true
+      ? ['spec.preventPodSchedulingIfMissing is ignored: the scheduler may place pods on nodes that lack the driver']
+      : [],
   validate: validateDriver,
   validateUpdate: (object, old) => [
     ...validateDriver(object),
@@ -161,7 +163,6 @@ export const csiNodes = defineKind<CSINode>({
   plural: 'csinodes',
   namespaced: false,
   model: modelOf('storage/v1', 'CSINode'),
-  notice,
   columns: [
     nameColumn,
     integer({ name: 'Drivers', description: 'Drivers that run on it.' }, ({ spec }) => spec.drivers.length),
@@ -215,7 +216,6 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
   plural: 'volumeattachments',
   namespaced: false,
   model: modelOf('storage/v1', 'VolumeAttachment'),
-  notice,
   columns: [
     nameColumn,
     text({ name: 'Attacher', description: 'The driver.' }, ({ spec }) => spec.attacher),
@@ -236,7 +236,6 @@ export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
   plural: 'csistoragecapacities',
   namespaced: true,
   model: modelOf('storage/v1', 'CSIStorageCapacity'),
-  notice,
   columns: [
     nameColumn,
     text(
@@ -268,7 +267,6 @@ export const volumeAttributesClasses = defineKind<VolumeAttributesClass>({
   shortNames: ['vac'],
   namespaced: false,
   model: modelOf('storage/v1', 'VolumeAttributesClass'),
-  notice,
   columns: [
     nameColumn,
     text({ name: 'DriverName', description: 'The driver that knows it.' }, ({ driverName }) => driverName),

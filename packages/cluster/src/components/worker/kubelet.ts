@@ -98,6 +98,7 @@ export const kubelet: Daemon<typeof table> = {
         ipv6,
         podRoutes: network.routes,
         volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
+        csiDirectory: flags['csi-dir'],
         dns: {
           clusterDns: flags['cluster-dns'],
           clusterDomain: flags['cluster-domain'],

@@ -1,0 +1,39 @@
+/** The paths that the kubelet shares with drivers. They are Kubernetes' own, because the drivers' manifests mount them. */
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { csiMountsName } from '../volume/csi-volumes.ts';
+
+export const registryName = 'plugins_registry';
+/** The directories that a driver's pod expects to exist. */
+export const sharedNames = [registryName, 'plugins', 'pods'];
+
+export interface VolumeId {
+  readonly driver: string;
+  readonly handle: string;
+}
+
+/** The directory of the volume records, which is the kubelet's alone. It exists once a pod has had a CSI volume. */
+export function csiRecordsIn(dataDirectory: string): string {
+  return join(dataDirectory, 'csi-volumes');
+}
+
+export function sha256(text: string): string {
+  return createHash('sha256').update(text).digest('hex');
+}
+
+/** The name of a volume in the status of a Node. */
+export function uniqueNameOf({ driver, handle }: VolumeId): string {
+  return `kubernetes.io/csi/${driver}^${handle}`;
+}
+
+export function stagingPathOf(directory: string, { driver, handle }: VolumeId): string {
+  return join(directory, 'plugins/kubernetes.io/csi', driver, sha256(handle), 'globalmount');
+}
+
+/** @param name that of the PersistentVolume, or of an inline volume in its pod */
+export function targetPathOf(
+  directory: string,
+  { uid, name }: { readonly uid: string; readonly name: string },
+): string {
+  return join(directory, 'pods', uid, 'volumes', csiMountsName, name, 'mount');
+}

@@ -1,0 +1,53 @@
+/**
+ * CSI on demand. Until a driver shows up, a node loads none of the other code in this folder, creates no directory, watches
+ * nothing and has no CSINode. A driver shows up as a pod that mounts the plugin registry, or by creating that directory.
+ */
+import { existsSync, mkdirSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
+import { OperatingError, markHandled } from '@flotilla/base';
+import { isRootOfMachine, userName } from '@flotilla/linux';
+import type { CsiVolumes, NodeCsi } from '../volume/csi-volumes.ts';
+import { registryName, sharedNames } from './layout.ts';
+import type { CsiOptions } from './volume-manager.ts';
+
+export function createNodeCsi(options: CsiOptions): NodeCsi {
+  const { directory, recordsDirectory, recordEvent } = options;
+  const registry = join(directory, registryName);
+  let loading: Promise<CsiVolumes> | undefined;
+  let loaded: CsiVolumes | undefined;
+  const load = (): Promise<CsiVolumes> =>
+    (loading ??= import('./volume-manager.ts').then(
+      ({ startVolumeManager }) => (loaded = startVolumeManager(options)),
+    ));
+  const ifInUse = (): Promise<CsiVolumes> | undefined =>
+    loading ??
+    ([registry, recordsDirectory].some((path) => existsSync(path)) && isRootOfMachine() ? load() : undefined);
+  const needsRoot = (): string =>
+    `CSI drivers need a kubelet that runs as root, and this one runs as ${userName()}: start Flotilla as root, or use a claim of the StorageClass "standard"`;
+
+  return {
+    expectDriver(pod) {
+      const paths = (pod.spec.volumes ?? []).flatMap(({ hostPath }) => (hostPath ? [resolve(hostPath.path)] : []));
+      const wanted = paths.includes(directory) ? registry : paths.find((path) => basename(path) === registryName);
+      if (wanted === undefined) return;
+      const warn = (message: string): void => recordEvent(pod, { type: 'Warning', reason: 'CSIUnavailable', message });
+      if (!isRootOfMachine()) return warn(needsRoot());
+      if (wanted !== registry) {
+        return warn(
+          `This node looks for CSI drivers in ${registry}: set the driver's kubelet directory to ${directory}`,
+        );
+      }
+      for (const name of sharedNames) mkdirSync(join(directory, name), { recursive: true, mode: 0o750 });
+      markHandled(load());
+    },
+    async setUp(pod, volume, signal) {
+      if (!isRootOfMachine()) throw new OperatingError('VOLUME_UNSUPPORTED', needsRoot());
+      return (await load()).setUp(pod, volume, signal);
+    },
+    refresh: (pod) => markHandled(Promise.resolve(ifInUse()).then((csi) => csi?.refresh(pod))),
+    tearDown: async (uid) => (await ifInUse())?.tearDown(uid),
+    tearDownOrphans: async (isOrphan) => (await ifInUse())?.tearDownOrphans(isOrphan) ?? new Set(),
+    statsOf: (uid) => loaded?.statsOf(uid) ?? [],
+    unmountAll: async () => (await ifInUse())?.unmountAll(),
+  };
+}

@@ -1,0 +1,245 @@
+/**
+ * The CSI volumes of a node. Pod workers drive it: there is no loop of its own that mounts or unmounts. At most one operation
+ * runs on a volume at a time, as CSI demands.
+ */
+import { dirname, join } from 'node:path';
+import { type Node, type Pod, type VolumeStats, csiDrivers } from '@flotilla/api';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import {
+  type Clock,
+  type Logger,
+  OperatingError,
+  type TaskGroup,
+  allEnded,
+  messageOf,
+  systemRandomness,
+  unlessAborted,
+} from '@flotilla/base';
+import { unmountBelow } from '@flotilla/linux';
+import type { RecordPodEvent } from '../pod/pod-events.ts';
+import { identityOf } from '../pod/pod-identity.ts';
+import { readClaim } from '../volume/claims.ts';
+import type { CsiVolume, CsiVolumes } from '../volume/csi-volumes.ts';
+import { type PodTokens, createPodTokens } from '../volume/service-account-tokens.ts';
+import { createAttachments } from './attachments.ts';
+import { type VolumeCall, measure, publish } from './driver-calls.ts';
+import { capacityOf, expandIfPending } from './expansion.ts';
+import { createKeyedLock } from './keyed-lock.ts';
+import { registryName, stagingPathOf, targetPathOf, uniqueNameOf } from './layout.ts';
+import { type Mounter, type MounterOptions, createMounter } from './mounter.ts';
+import { type PluginRegistry, createPluginRegistry } from './plugin-registry.ts';
+import { type VolumeRecord, type VolumeRecords, openVolumeRecords } from './volume-records.ts';
+import { type VolumeSpec, checkLifecycle, volumeSpecOf } from './volume-spec.ts';
+
+export interface CsiOptions {
+  /** The absolute path that drivers know as the kubelet's directory. */
+  readonly directory: string;
+  readonly recordsDirectory: string;
+  readonly nodeName: string;
+  readonly client: ApiClient;
+  readonly runtime: MounterOptions['runtime'];
+  readonly recordEvent: RecordPodEvent;
+  readonly group: TaskGroup;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Undefined until the Node is registered. */
+  currentNode(): Node | undefined;
+}
+
+/** A volume that this process has mounted for a pod. */
+interface Mounted {
+  readonly publishContext: Readonly<Record<string, string>>;
+  readonly tokens: PodTokens;
+  /** See `Expansion`. */
+  knownBytes: number;
+  stats: VolumeStats | undefined;
+}
+
+export function startVolumeManager(options: CsiOptions): CsiVolumes {
+  const { directory, runtime, group } = options;
+  const records = openVolumeRecords(options.recordsDirectory);
+  const plugins = createPluginRegistry({ ...options, directory: join(directory, registryName) });
+  const attachments = createAttachments({ ...options, records, signal: group.signal });
+  group.run('plugin registry', plugins.run);
+  group.run('volumes in use', attachments.run);
+  return new VolumeManager({
+    ...options,
+    records,
+    plugins,
+    mounter: createMounter({ records, attachments, plugins, runtime }),
+  });
+}
+
+interface ManagerOptions extends CsiOptions {
+  readonly records: VolumeRecords;
+  readonly plugins: PluginRegistry;
+  readonly mounter: Mounter;
+}
+
+class VolumeManager implements CsiVolumes {
+  readonly #options: ManagerOptions;
+  readonly #exclusively = createKeyedLock();
+  /** By target path. */
+  readonly #mounted = new Map<string, Mounted>();
+  /** The refreshes in progress, by the pod's uid. `next` is a version of the pod that came meanwhile. */
+  readonly #refreshes = new Map<string, { readonly abort: AbortController; next: Pod | undefined }>();
+
+  constructor(options: ManagerOptions) {
+    this.#options = options;
+  }
+
+  async setUp(pod: Pod, volume: CsiVolume, signal: AbortSignal): Promise<string> {
+    const spec = volumeSpecOf(pod, volume);
+    const targetPath = this.#targetPathOf(pod, spec);
+    const record = this.#options.records.get(targetPath);
+    if (record && uniqueNameOf(record) !== uniqueNameOf(spec)) {
+      throw new OperatingError(
+        'MOUNT_FAILED',
+        `an inline volume and a PersistentVolume of the pod are both named ${spec.name}`,
+      );
+    }
+    if (this.#mounted.has(targetPath)) return targetPath;
+    const mounting = this.#exclusively(uniqueNameOf(spec), async () => {
+      if (!this.#mounted.has(targetPath)) await this.#mount(await this.#callOf(pod, spec, signal), volume);
+    });
+    await unlessAborted(mounting, signal);
+    return targetPath;
+  }
+
+  refresh(pod: Pod): void {
+    const { uid } = identityOf(pod);
+    const running = this.#refreshes.get(uid);
+    if (running) running.next = pod;
+    if (running || this.#recordsOf(uid).length === 0) return;
+    const refresh = { abort: new AbortController(), next: pod as Pod | undefined };
+    this.#refreshes.set(uid, refresh);
+    this.#options.group.run('volume refresh', async (closing) => {
+      const signal = AbortSignal.any([closing, refresh.abort.signal]);
+      for (let next = refresh.next; next && !signal.aborted; next = refresh.next) {
+        refresh.next = undefined;
+        for (const record of this.#recordsOf(uid)) await this.#refresh(next, record, signal);
+      }
+      this.#refreshes.delete(uid);
+    });
+  }
+
+  async tearDown(uid: string): Promise<void> {
+    const { records, mounter } = this.#options;
+    this.#refreshes.get(uid)?.abort.abort();
+    const unmounts = this.#recordsOf(uid).map((listed) =>
+      this.#exclusively(uniqueNameOf(listed), async () => {
+        this.#mounted.delete(listed.targetPath);
+        const record = records.get(listed.targetPath);
+        if (record) await mounter.unmount(record);
+      }).catch((error: unknown) => {
+        const message = `UnmountVolume.TearDown failed for volume "${listed.name}" : ${messageOf(error)}`;
+        throw new OperatingError('UNMOUNT_FAILED', message, { cause: error });
+      }),
+    );
+    await allEnded(unmounts);
+  }
+
+  async tearDownOrphans(isOrphan: (uid: string) => boolean): Promise<ReadonlySet<string>> {
+    const { records, logger } = this.#options;
+    const uids = (): ReadonlySet<string> => new Set(records.list().map(({ uid }) => uid));
+    for (const uid of [...uids()].filter(isOrphan)) {
+      await this.tearDown(uid).catch((error: unknown) =>
+        logger.warn('failed to unmount the volumes of an orphaned pod', { uid, reason: messageOf(error) }),
+      );
+    }
+    return uids();
+  }
+
+  statsOf(uid: string): readonly VolumeStats[] {
+    return this.#recordsOf(uid).flatMap(({ targetPath }) => this.#mounted.get(targetPath)?.stats ?? []);
+  }
+
+  async unmountAll(): Promise<void> {
+    const all = this.#options.records.list();
+    for (const path of [
+      ...all.map(({ targetPath }) => targetPath),
+      ...all.flatMap(({ stagingPath }) => stagingPath ?? []),
+    ]) {
+      // The mount of a stopped FUSE driver can't be examined, but its parent can.
+      await unmountBelow(dirname(path));
+    }
+  }
+
+  #recordsOf(uid: string): readonly VolumeRecord[] {
+    return this.#options.records.list().filter((record) => record.uid === uid);
+  }
+
+  #targetPathOf(pod: Pod, { name }: VolumeSpec): string {
+    return targetPathOf(this.#options.directory, { uid: identityOf(pod).uid, name });
+  }
+
+  /** Rejects once the signal is aborted: an operation that has waited for the lock must not follow the pod's teardown. */
+  async #callOf(pod: Pod, spec: VolumeSpec, signal: AbortSignal): Promise<VolumeCall> {
+    const { client, plugins, directory } = this.#options;
+    const driver = await plugins.driver(spec.driver);
+    const settings =
+      (await unlessNotFound(client.resource(csiDrivers).get({ name: spec.driver }, { signal })))?.spec ?? {};
+    const isStaged = spec.lifecycle === 'Persistent' && (await driver.supports('STAGE_UNSTAGE_VOLUME'));
+    signal.throwIfAborted();
+    const stagingPath = isStaged ? stagingPathOf(directory, spec) : undefined;
+    return { client, driver, settings, pod, spec, targetPath: this.#targetPathOf(pod, spec), stagingPath, signal };
+  }
+
+  async #mount(call: VolumeCall, { volume, bound }: CsiVolume): Promise<Mounted> {
+    const { client, mounter, clock, logger } = this.#options;
+    checkLifecycle(call.spec, call.settings);
+    const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
+    const publishContext = await mounter.mount(call, volume.name, tokens);
+    const mounted = { publishContext, tokens, knownBytes: bound ? capacityOf(bound.claim) : 0, stats: undefined };
+    this.#mounted.set(call.targetPath, mounted);
+    await this.#expand(call, { volume, bound }, mounted);
+    return mounted;
+  }
+
+  /** Never rejects: a failure is an event, and the next refresh tries again. */
+  async #refresh(pod: Pod, record: VolumeRecord, signal: AbortSignal): Promise<void> {
+    const { client, recordEvent } = this.#options;
+    const volume = pod.spec.volumes?.find(({ name }) => name === record.name);
+    if (!volume) return;
+    try {
+      const source = { volume, bound: await readClaim({ client, pod, volume, signal }) };
+      await this.#exclusively(uniqueNameOf(record), async () => {
+        const call = await this.#callOf(pod, volumeSpecOf(pod, source), signal);
+        const known = this.#mounted.get(record.targetPath);
+        if (known && call.settings.requiresRepublish === true) await publish(call, known.publishContext, known.tokens);
+        if (known) await this.#expand(call, source, known);
+        await this.#measure(call, source, known ?? (await this.#mount(call, source)));
+      });
+    } catch (error) {
+      const message = `MountVolume.SetUp failed for volume "${volume.name}" : ${messageOf(error)}`;
+      if (!signal.aborted) recordEvent(pod, { type: 'Warning', reason: 'FailedMount', message });
+    }
+  }
+
+  /** A volume that fails to grow is still usable, so the pod only gets an event. */
+  async #expand(call: VolumeCall, { bound }: CsiVolume, mounted: Mounted): Promise<void> {
+    if (!bound) return;
+    const { nodeName, clock, recordEvent } = this.#options;
+    const { pod, spec, signal } = call;
+    try {
+      const bytes = await expandIfPending(call, { ...bound, knownBytes: mounted.knownBytes, clock });
+      if (bytes === undefined) return;
+      mounted.knownBytes = bytes;
+      const message = `MountVolume.NodeExpandVolume succeeded for volume "${spec.name}" ${nodeName}`;
+      recordEvent(pod, { type: 'Normal', reason: 'FileSystemResizeSuccessful', message });
+    } catch (error) {
+      const message = `MountVolume.NodeExpandVolume failed for volume "${spec.name}" : ${messageOf(error)}`;
+      if (!signal.aborted) recordEvent(pod, { type: 'Warning', reason: 'VolumeResizeFailed', message });
+    }
+  }
+
+  async #measure(call: VolumeCall, { volume: { name }, bound }: CsiVolume, mounted: Mounted): Promise<void> {
+    const { clock, logger } = this.#options;
+    const pod = identityOf(call.pod);
+    const usage = await measure(call, clock.wallMs()).catch((error: unknown) =>
+      logger.debug('failed to measure a volume', { ...pod, volume: name, reason: messageOf(error) }),
+    );
+    const claim = bound && { pvcRef: { name: bound.claim.metadata.name, namespace: pod.namespace } };
+    mounted.stats = usage ? { ...usage, name, ...claim } : undefined;
+  }
+}
