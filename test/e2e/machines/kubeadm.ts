@@ -39,9 +39,9 @@ export async function testKubeadmTokens(t: Test, server: Host): Promise<void> {
   t.notMatch(await kubeadm('token list'), new RegExp(`${own}|${theirs}`));
 }
 
-export async function testKubeadmJoin(t: Test, { hosts, server, api }: KubeadmCluster): Promise<void> {
-  const worker = await hosts.add('real');
-  const { name } = worker;
+/** Adds a host with containerd and the real kubelet, by `kubeadm join`. */
+export async function joinRealKubelet({ hosts, server, api }: KubeadmCluster, name: string) {
+  const worker = await hosts.add(name);
   await hosts.startContainerd(worker);
   const startKubelet = (): Daemon => worker.start(['sh', kubeletScript, kubernetesProgram('kubelet')]);
   let kubelet = startKubelet();
@@ -51,13 +51,25 @@ export async function testKubeadmJoin(t: Test, { hosts, server, api }: KubeadmCl
     `${command.replace('kubeadm', '"$1"')} --ignore-preflight-errors=all`,
     kubernetesProgram('kubeadm'),
   );
-  t.match(joined, 'This node has joined the cluster');
 
   const podCidr = async () => (await unlessNotFound(api.resource(nodes).get({ name })))?.spec.podCIDR;
   await until('the node has a pod CIDR', async () => (await podCidr()) !== undefined);
   const plugins = [{ type: 'ptp', ipam: { type: 'host-local', subnet: await podCidr() } }];
   const network = JSON.stringify({ cniVersion: '0.4.0', name: 'pods', plugins });
   await worker.sh('mkdir -p /etc/cni/net.d; echo "$1" >/etc/cni/net.d/10-pods.conflist', network);
+  const restart = async (meanwhile: () => Promise<unknown>): Promise<void> => {
+    await kubelet.stop();
+    await meanwhile();
+    kubelet = startKubelet();
+  };
+  return { host: worker, joined, restart };
+}
+
+export async function testKubeadmJoin(t: Test, cluster: KubeadmCluster): Promise<void> {
+  const { server, api } = cluster;
+  const { host: worker, joined, restart } = await joinRealKubelet(cluster, 'real');
+  const { name } = worker;
+  t.match(joined, 'This node has joined the cluster');
   const containers = [{ name: 'c', image: busyboxImage, command: ['sh', '-c', 'echo hello; sleep 1000'] }];
   const spec = { nodeSelector: { 'kubernetes.io/hostname': name }, containers, terminationGracePeriodSeconds: 0 };
   const metadata = { namespace: 'default', name: 'on-real-kubelet' };
@@ -65,13 +77,11 @@ export async function testKubeadmJoin(t: Test, { hosts, server, api }: KubeadmCl
   const hasLogs = async () => (await asAdmin(server, 'kubectl', `logs ${metadata.name} 2>&1 || true`)) === 'hello';
   await until("a pod runs, and the API server trusts the kubelet's serving certificate", hasLogs, 500);
 
-  await kubelet.stop();
   const readPair = (): Promise<string> => worker.sh('cat "$1"', clientPair);
   const keyOf = (pair: string): string => createPublicKey(pair).export({ type: 'spki', format: 'pem' }).toString();
   const first = await readPair();
   writeFileSync(worker.path('/run/aged.pem'), await nearlyExpired(first, { server, name }));
-  await worker.sh('cat /run/aged.pem >"$1"', clientPair);
-  kubelet = startKubelet();
+  await restart(() => worker.sh('cat /run/aged.pem >"$1"', clientPair));
   await until('the kubelet has rotated its key', async () => keyOf(await readPair()) !== keyOf(first));
   const getNode = async (): Promise<string> =>
     worker.sh(

@@ -1,0 +1,224 @@
+/**
+ * A kubelet with a node's own rights, in the sandbox, with the drivers in a pod. Its calls are held against a recording of the real
+ * kubelet; the full size also runs that one, and containerd.
+ */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type StatsSummary, csiDrivers, csiNodes, events, pods } from '@flotilla/api';
+import { endAll, systemClock } from '@flotilla/base';
+import { sized } from '@flotilla/base/test/support/test-run';
+import { startControllers } from '@flotilla/controllers';
+import { type KubeletBench, openKubelet } from '@flotilla/kubelet/test/support/kubelet-bench';
+import { isBelow, machineMounts } from '@flotilla/linux';
+import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { StatusCode } from '@flotilla/wire';
+import t, { type Test } from 'tap';
+import { selfSigned, startTestApiServer } from '../components/api-server.ts';
+import { until } from '../e2e/support/until.ts';
+import { hostsMissing } from '../hosts/hosts.ts';
+import { skipWithout } from '../tools/programs.ts';
+import { compareWithRealKubelet } from './real-kubelet.ts';
+import { recordedTranscript, removeDrivers, runScenario } from './scenario.ts';
+import {
+  type CsiNode,
+  attach,
+  callsOf,
+  createDriverObjects,
+  createWorkload,
+  merge,
+  podReaches,
+  readPod,
+  touchPod,
+} from './storage.ts';
+
+const skip = whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root');
+
+async function openNode(t: Test): Promise<{ readonly node: CsiNode; readonly bench: KubeletBench }> {
+  // The machine's own mounts may be private.
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-csi-'));
+  execFileSync('mount', ['--make-shared', '-t', 'tmpfs', 'none', directory]);
+  const unmount = (): void => void spawnSync('umount', ['--lazy', directory]);
+  process.once('exit', unmount);
+  t.teardown(() => {
+    unmount();
+    rmSync(directory, { recursive: true });
+  });
+  const { key } = await selfSigned();
+  const server = await startTestApiServer({
+    serviceAccounts: { issuers: ['https://test'], keys: [key], signingKey: key },
+  });
+  const api = server.client('grpc');
+  const names = ['persistentvolume-attach-detach-controller', 'persistentvolume-binder-controller'];
+  const controllers = await startControllers({
+    client: server.client('grpc', 'system:kube-controller-manager'),
+    identity: 'test',
+    controllers: names,
+  });
+  const namespaces = await openClusterNamespaces();
+  t.teardown(() => endAll([() => namespaces.close(), () => controllers.close(), () => server.stop()]));
+  const kubeletDirectory = join(directory, 'kubelet');
+  const bench = await openKubelet(t, {
+    nodeName: 'n1',
+    client: server.client('grpc', 'system:node:n1'),
+    dataDirectory: kubeletDirectory,
+    podCidr: '10.244.0.0/24',
+    stopPodsOnClose: false,
+    async openRuntime({ clusterId, nodeName, podCidr = '', logger }) {
+      const places = { directory: join(kubeletDirectory, 'runtime'), imageDirectory: join(directory, 'images') };
+      const runtime = await openSandboxRuntime({
+        ...places,
+        namespaces,
+        owner: { clusterId, nodeName },
+        podCidr,
+        clock: systemClock,
+        logger,
+      });
+      return { ...runtime, images: undefined };
+    },
+  });
+  await bench.kubelet.registered;
+  const restartKubelet: CsiNode['restartKubelet'] = async (meanwhile) => {
+    await bench.kubelet.close();
+    await meanwhile();
+    await bench.start();
+  };
+  return {
+    bench,
+    node: {
+      api,
+      name: 'n1',
+      image: 'none',
+      kubeletDirectory,
+      driverDirectory: join(directory, 'driver'),
+      path: (path) => path,
+      restartKubelet,
+    },
+  };
+}
+
+void t.test('CSI volumes', { skip }, async (t) => {
+  const { node, bench } = await openNode(t);
+  const { api, name: namespace, kubeletDirectory, driverDirectory } = node;
+  const warned = (pod: string, pattern: RegExp): Promise<void> =>
+    until(`${pod} has the event ${pattern}`, async () => {
+      const { items } = await api.resource(events).list({ namespace });
+      return items.some(({ involvedObject, message = '' }) => involvedObject.name === pod && pattern.test(message));
+    });
+  const fail = (method: string, status: StatusCode): (() => void) => {
+    writeFileSync(join(driverDirectory, `fail-${method}`), String(status));
+    return () => rmSync(join(driverDirectory, `fail-${method}`));
+  };
+  const countOf = (method: string): number => callsOf(node).filter((call) => call.method === method).length;
+  const remove = (name: string) => api.resource(pods).delete({ namespace, name });
+  const mounts = () => machineMounts().filter(({ point }) => isBelow(point, kubeletDirectory));
+  const inline = { source: { csi: { driver: 'scratch.test' } }, script: 'true' };
+  const onDisk = { source: { persistentVolumeClaim: { claimName: 'disk' } }, script: 'exec sleep 3600' };
+
+  await t.test('a node without a driver has nothing of CSI', async (t) => {
+    t.same((await api.resource(csiNodes).list()).items, []);
+    t.same(
+      readdirSync(kubeletDirectory).filter((name) => /plugins|csi/.test(name)),
+      [],
+    );
+  });
+
+  await t.test('the drivers get the calls that the real kubelet makes', async (t) => {
+    await createDriverObjects(api);
+    t.strictSame(await runScenario(t, node), recordedTranscript());
+    t.same(mounts(), []);
+  });
+
+  await t.test('a pod is told why its volume is missing, and can be deleted', async (t) => {
+    await createWorkload(node, 'unknown', { ...inline, source: { csi: { driver: 'other.test' } } });
+    await createWorkload(node, 'not-inline', { ...inline, source: { csi: { driver: 'disk.test' } } });
+    const heal = fail('NodePublishVolume', StatusCode.NOT_FOUND);
+    await createWorkload(node, 'failing', inline);
+    await warned('unknown', /driver name other.test not found in the list of registered CSI drivers/);
+    await warned('not-inline', /volume mode "Ephemeral" not supported by driver disk.test/);
+    await warned('failing', /NodePublishVolume failed with NOT_FOUND: injected fault/);
+    const before = countOf('NodeUnpublishVolume');
+    for (const name of ['unknown', 'not-inline', 'failing']) await remove(name);
+    for (const name of ['unknown', 'not-inline', 'failing']) await podReaches(node, name, 'gone');
+    t.equal(countOf('NodeUnpublishVolume'), before, 'what has certainly failed is not undone');
+    heal();
+  });
+
+  await t.test("an ordinary user's kubelet says that it needs root", async (t) => {
+    t.capture(process as { getuid(): number }, 'getuid', () => 1000);
+    await createWorkload(node, 'rootless', inline);
+    await t.resolves(warned('rootless', /CSI drivers need a kubelet that runs as root/));
+    await remove('rootless');
+    await podReaches(node, 'rootless', 'gone');
+  });
+
+  await t.test('a call that has timed out is undone', async (t) => {
+    const heal = fail('NodePublishVolume', StatusCode.DEADLINE_EXCEEDED);
+    const before = countOf('NodeUnpublishVolume');
+    await createWorkload(node, 'uncertain', inline);
+    await warned('uncertain', /DEADLINE_EXCEEDED/);
+    await remove('uncertain');
+    await podReaches(node, 'uncertain', 'gone');
+    t.equal(countOf('NodeUnpublishVolume'), before + 1);
+    heal();
+  });
+
+  await t.test('a running pod has statistics, and is published again if the driver asks for it', async (t) => {
+    await createWorkload(node, 'measured', onDisk);
+    await attach(node);
+    const volumeOf = async () =>
+      (JSON.parse((await bench.get('/stats/summary')).text) as StatsSummary).pods.find(
+        ({ podRef }) => podRef.name === 'measured',
+      )?.volume;
+    await until('the summary has the volume', async () => (await volumeOf()) !== undefined, 200);
+    t.match(await volumeOf(), [
+      { name: 'data', pvcRef: { namespace, name: 'disk' }, capacityBytes: 1000, usedBytes: 300, inodesFree: 6 },
+    ]);
+
+    await api
+      .resource(csiDrivers)
+      .patch({ name: 'disk.test' }, merge({ spec: { requiresRepublish: true, serviceAccountTokenInSecrets: true } }));
+    const before = countOf('NodePublishVolume');
+    await touchPod(node, 'measured');
+    await until('the volume is published again', () => countOf('NodePublishVolume') > before);
+    const { request } = callsOf(node).findLast(({ method }) => method === 'NodePublishVolume') ?? {};
+    t.match(request?.['secrets'], { 'csi.storage.k8s.io/serviceAccount.tokens': /"vault"/ });
+    t.notMatch(JSON.stringify(request?.['volume_context']), /tokens/);
+  });
+
+  await t.test('a pod stays, and its data too, while its volume is mounted', async (t) => {
+    const heal = fail('NodeUnpublishVolume', StatusCode.INTERNAL);
+    await remove('measured');
+    await warned('measured', /UnmountVolume.TearDown failed for volume "data"/);
+    t.ok(await readPod(node, 'measured'));
+    heal();
+    await touchPod(node, 'measured').catch((error: unknown) => t.match(error, /not found/));
+    await podReaches(node, 'measured', 'gone');
+    t.equal(readFileSync(join(driverDirectory, 'volumes/n1-handle/file'), 'utf8'), 'hello\n');
+    t.same(mounts(), []);
+  });
+
+  await t.test('a driver leaves the CSINode, and a kubelet that stops its pods leaves no mount', async (t) => {
+    await createWorkload(node, 'last', { ...inline, script: 'exec sleep 3600' });
+    await podReaches(node, 'last', 'Running');
+    await removeDrivers(node);
+    await bench.kubelet.close();
+    t.equal(mounts().length, 1);
+    await (
+      await bench.start({ stopPodsOnClose: true })
+    ).registered;
+    await bench.kubelet.close();
+    t.same(mounts(), []);
+    t.ok(existsSync(join(driverDirectory, 'volumes/n1-handle/file')));
+  });
+});
+
+if (sized({ small: false, full: true })) {
+  void t.test(
+    'the real kubelet makes the same calls',
+    { skip: hostsMissing() || skipWithout('kubernetes') },
+    compareWithRealKubelet,
+  );
+}
