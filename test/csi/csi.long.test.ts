@@ -177,6 +177,9 @@ void t.test('CSI volumes', { skip }, async (t) => {
       { name: 'data', pvcRef: { namespace, name: 'disk' }, capacityBytes: 1000, usedBytes: 300, inodesFree: 6 },
     ]);
 
+    const sample = 'kubelet_volume_stats_used_bytes{namespace="n1",persistentvolumeclaim="disk"} 300';
+    t.match((await bench.get('/metrics')).text, sample);
+
     await api
       .resource(csiDrivers)
       .patch({ name: 'disk.test' }, merge({ spec: { requiresRepublish: true, serviceAccountTokenInSecrets: true } }));

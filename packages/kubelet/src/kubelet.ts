@@ -42,8 +42,9 @@ import { createNodeStatusUpdater, type NodeStatusUpdater } from './node/node-sta
 import { createNodeShutdown, type ShutdownPeriod } from './node/shutdown.ts';
 import { createPodManager, type PodManager } from './pod-manager.ts';
 import { podEventRecorder } from './pod/pod-events.ts';
+import { identityOf } from './pod/pod-identity.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
-import { kubeletMetrics, type KubeletMetrics } from './stats/own-metrics.ts';
+import { kubeletMetrics, type KubeletMetrics, volumeMetrics } from './stats/own-metrics.ts';
 import { withOperationMetrics } from './stats/runtime-metrics.ts';
 import { startKubeletServer, type KubeletServer, type KubeletTls } from './server/kubelet-server.ts';
 import { createUsage, type Usage } from './stats/usage.ts';
@@ -274,6 +275,7 @@ function manageResources(options: MeteredOptions, { pods, csi, events, changed, 
   const record = (event: EventDraft): void =>
     events.record({ apiVersion: 'v1', kind: 'Node', metadata: { name: nodeName, uid: nodeName } }, event);
   const usage = createUsage({ runtime, directory: dataDirectory, volumesOf: csi.statsOf, clock });
+  options.metrics.collect(() => volumeMetrics(pods.list().flatMap((pod) => csi.statsOf(identityOf(pod).uid))));
   const imageGc = images && createImageGc({ runtime: containers, images, limits, record, clock, logger });
   const evictions = createEvictions({
     settings: options.eviction,

@@ -1,5 +1,5 @@
 /** Metrics of the kubelet itself (`/metrics`) and of its probes (`/metrics/probes`), under Kubernetes' names. */
-import { gitVersion } from '@flotilla/api';
+import { type VolumeStats, gitVersion } from '@flotilla/api';
 import {
   type Metric,
   type Metrics,
@@ -70,6 +70,30 @@ async function runningMetrics(runtime: RuntimeService): Promise<readonly Metric[
     gaugeOf('kubelet_running_containers', 'Containers by their state', byState),
     gaugeOf('kubelet_running_pods', 'Pods that have a running sandbox', running.size),
   ];
+}
+
+const volumeGauges = [
+  ['available_bytes', 'availableBytes', 'Available bytes of the volume'],
+  ['capacity_bytes', 'capacityBytes', 'Capacity of the volume in bytes'],
+  ['used_bytes', 'usedBytes', 'Used bytes of the volume'],
+  ['inodes', 'inodes', 'Maximum number of inodes of the volume'],
+  ['inodes_free', 'inodesFree', 'Free inodes of the volume'],
+  ['inodes_used', 'inodesUsed', 'Used inodes of the volume'],
+] as const;
+
+/** A claim that several pods use counts once. */
+export function volumeMetrics(volumes: readonly VolumeStats[]): readonly Metric[] {
+  const claims = new Map<string, { readonly labels: Record<string, string>; readonly stats: VolumeStats }>();
+  for (const stats of volumes) {
+    if (!stats.pvcRef) continue;
+    const { namespace, name } = stats.pvcRef;
+    claims.set(`${namespace}/${name}`, { labels: { namespace, persistentvolumeclaim: name }, stats });
+  }
+  if (claims.size === 0) return [];
+  return volumeGauges.map(([name, field, help]) => {
+    const samples = [...claims.values()].map(({ labels, stats }) => ({ labels, value: stats[field] }));
+    return gaugeOf(`kubelet_volume_stats_${name}`, help, samples);
+  });
 }
 
 export function probeMetrics(counts: readonly PodProbeCount[]): string {
