@@ -1,9 +1,9 @@
 /** The file of `--egress-selector-config-file`: Kubernetes' EgressSelectorConfiguration, for the connections into the cluster's network. */
 import { readFile } from 'node:fs/promises';
-import { type OperatingError, dialTcp, messageOf } from '@flotilla/base';
+import { type OperatingError, messageOf } from '@flotilla/base';
 import { type Schema, list, oneOf, optional, record, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
-import { type ClusterDial, type ProxyAddress, dialThrough } from './dial.ts';
+import { type ClusterDial, type ProxyAddress, dialDirect, dialThrough } from './dial.ts';
 
 interface TlsFiles {
   readonly caBundle: string;
@@ -59,7 +59,7 @@ export async function readEgress(path: string): Promise<ClusterDial> {
   const invalid = (message: string): OperatingError => invalidConfiguration(path, message);
   const { egressSelections } = await readConfiguration(path, schema);
   const connection = egressSelections[0]?.connection;
-  if (!connection || connection.proxyProtocol === 'Direct') return dialTcp;
+  if (!connection || connection.proxyProtocol === 'Direct') return dialDirect;
   const { uds, tcp } = connection.transport;
   if ((uds === undefined) === (tcp === undefined)) {
     throw invalid('HTTPConnect needs a transport: uds or tcp, and not both');

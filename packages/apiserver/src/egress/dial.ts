@@ -5,10 +5,21 @@
 import { type ClientRequest, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { Duplex } from 'node:stream';
-import type { DialTarget } from '@flotilla/base';
+import { type DialTarget, dialTcp, timeoutSignal } from '@flotilla/base';
 
 /** Opens a connection into the cluster network. Rejects if it cannot connect. */
 export type ClusterDial = (target: DialTarget) => Promise<Duplex>;
+
+/** As in Kubernetes. The kernel would try for more than two minutes. */
+const dialTimeoutMs = 30_000;
+
+export const dialDirect: ClusterDial = (target) => {
+  const signal = timeoutSignal(dialTimeoutMs);
+  return dialTcp(target, { signal }).catch((cause: unknown) => {
+    if (!signal.aborted) throw cause;
+    throw new Error(`dial tcp ${target.host}:${target.port}: i/o timeout`, { cause });
+  });
+};
 
 /** PEM. Without a CA, the system's CAs are used. Without a certificate, none is sent. */
 export interface ProxyTls {

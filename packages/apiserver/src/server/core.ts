@@ -7,7 +7,6 @@ import {
   type Randomness,
   type TaskGroup,
   createTaskGroup,
-  dialTcp,
   silentLogger,
   systemClock,
   systemRandomness,
@@ -26,7 +25,7 @@ import { type KindCaches, createKindCaches } from '../cache/kind-caches.ts';
 import { createStoreWatch } from '../cache/store-watch.ts';
 import { type CustomResources, serveCustomResources } from '../custom/custom-resources.ts';
 import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
-import type { ClusterDial } from '../egress/dial.ts';
+import { type ClusterDial, dialDirect } from '../egress/dial.ts';
 import { postJson } from '../egress/post-json.ts';
 import { encryptingClient } from '../encryption/encrypting-client.ts';
 import { type FlowControl, createFlowControl } from '../flow-control/flow-control.ts';
@@ -120,7 +119,7 @@ function settingsOf(options: ApiServerOptions): Settings {
     kinds: options.kinds ?? liveKinds(builtinKinds),
     serviceRanges: options.serviceClusterIpRange === undefined ? [] : addressRanges(options.serviceClusterIpRange),
     requestTimeoutMs: options.requestTimeoutMs ?? 60_000,
-    dial: options.dialCluster ?? dialTcp,
+    dial: options.dialCluster ?? dialDirect,
     clock: options.clock ?? systemClock,
     randomness: options.randomness ?? systemRandomness,
     logger: options.logger ?? silentLogger,
