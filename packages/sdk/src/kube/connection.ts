@@ -62,7 +62,10 @@ export function successful(answer: KubeResponse): unknown {
 /** Its code is the Status' reason, such as `NotFound`. */
 function statusError({ status, body }: KubeResponse): OperatingError {
   const { reason, message } = isRecord(body) ? body : {};
-  return new OperatingError(textOf(reason) || `HTTP_${status}`, textOf(message) || `the API server answered ${status}`);
+  const text = textOf(message);
+  // The message of a server error may be as bare as "connection timed out".
+  const parts = [status >= 500 || text === '' ? `the API server answered ${status}` : '', text];
+  return new OperatingError(textOf(reason) || `HTTP_${status}`, parts.filter((part) => part !== '').join(': '));
 }
 
 function parseBody(text: string): unknown {
