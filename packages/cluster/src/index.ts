@@ -38,6 +38,7 @@ export {
   type StateDirectory,
   defaultMachineState,
   defaultStateBase,
+  machineRunDirectory,
   prepareStateDirectory,
   stateDirectory,
   stateDirectoryAt,

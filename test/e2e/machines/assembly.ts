@@ -1,9 +1,11 @@
 /** The cluster that `init` and `join` create. */
 import { nodes } from '@flotilla/api';
+import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
-import { type MachineCluster, isReady, membersOf, stateDirectory } from './machines.ts';
+import { flotillaCommand } from '../support/cluster.ts';
+import { type MachineCluster, eventually, printedJoinString, isReady, membersOf, stateDirectory } from './machines.ts';
 
-export async function testAssembly(t: Test, { servers, worker, api }: MachineCluster): Promise<void> {
+export async function testAssembly(t: Test, { hosts, servers, worker, api }: MachineCluster): Promise<void> {
   const [a] = servers;
 
   await t.test('all nodes are Ready, and the servers are voters, when their commands say so', async (t) => {
@@ -26,6 +28,29 @@ export async function testAssembly(t: Test, { servers, worker, api }: MachineClu
     for (const { host } of servers) t.match(await host.sh('flotilla get nodes'), /\nw +Ready/);
     t.match(await worker.host.flotilla('get', 'nodes'), { code: 1, stderr: /a worker has no administrator's/ });
   });
+
+  await t.test('a command without sudo, or on the wrong machine, says so', async (t) => {
+    const asUser = ['env', '--chdir=/', 'setpriv', '--reuid=65533', '--regid=65533', '--clear-groups'];
+    for (const args of [['status'], ['image', 'load', 'web.tar']]) {
+      const result = await a.host.run([...asUser, process.execPath, flotillaCommand, ...args]);
+      t.match(result, { code: 1, stderr: /this machine is in a cluster .* run the command with sudo/ });
+    }
+    t.match((await a.host.flotilla('down')).stderr, /`flotilla leave` takes it out/);
+    const { stderr } = await a.host.flotilla('join', await printedJoinString(a), '--foreground');
+    t.match(stderr, /is already server a of a cluster: run the command on the new machine/);
+  });
+
+  if (sized({ small: false, full: true })) {
+    await t.test('a firewall before a kubelet is named by status, and by the API server', async (t) => {
+      const unblock = await hosts.blockPort(worker.host, 'tcp', 10_250);
+      t.teardown(unblock);
+      await eventually('status names the port', async () =>
+        /^! the kubelet of w .* open TCP port 10250 of 192\.0\.2\.14/m.test(await a.host.sh('flotilla status')),
+      );
+      const proxy = ['--kubeconfig', `${stateDirectory}/kubeconfig`, 'get', '--raw', '/api/v1/nodes/w/proxy/healthz'];
+      t.match((await a.host.run(['kubectl', ...proxy])).stderr, 'dial tcp 192.0.2.14:10250: i/o timeout');
+    });
+  }
 
   await t.test('no file of settings or credentials holds the path of the state directory', async (t) => {
     const search = 'cd "$1"; grep -rlF "$1" machine.json api-servers.json kubeconfig* pki || true';

@@ -117,7 +117,7 @@ export function sleeperPid({ host }: Pick<Machine, 'host'>): number | undefined 
 /** Lists what Flotilla has on a host: files, processes, links, namespaces, rules and mounts. Empty on a clean one. */
 export function tracesOn(host: Host): Promise<string> {
   return host.sh(`exec 2>/dev/null; set +e
-    find ${stateDirectory} /etc/cni -type f
+    find ${stateDirectory} /etc/cni -type f; ls -d /run/flotilla
     ps -eo args | grep -vE '^(sh -ec|ps|grep) ' | grep -E '^(\\S*node|flotilla) |${stateDirectory}|7654321'
     ip -brief link | grep -vE '^(lo|eth0)'; ip netns list; nft list tables
     grep ${stateDirectory} /proc/mounts; true`);

@@ -60,7 +60,10 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
     const whole =
       /^All is well[^]*(voter +(leader|follower) +0\n[^]*){3}w +\S+ +worker +Ready +v1\S+ +\d{4}-[^]*failure of 1 server/;
     await statusShows(worker, whole);
-    t.match((await b.host.flotilla('status')).stdout, /voter +leader[^]*PROCESS[^]*Last backup: none/);
+    t.match(
+      (await b.host.flotilla('status')).stdout,
+      /voter +leader[^]*PROCESS[^]*\nbrain +ready[^]*Last backup: none/,
+    );
     t.match((await a.host.flotilla('status', '--kubeconfig', `${stateDirectory}/kubeconfig`)).stdout, /MEMBER[^]*NODE/);
   });
 
@@ -144,12 +147,15 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
     t.equal(await host.sh('ls -d /var/lib/flotilla* 2>/dev/null || true'), '', 'nothing is left');
 
     const restored = startMachine(host, 'restore', backup, '--passphrase-file=/run/passphrase', '--node-name=a');
-    await restored.daemon.printed(/All changes after \d{4}-\S+ are lost, revocations included/);
+    await restored.daemon.printed(
+      /All changes after \d{4}-\S+ are lost, revocations included[^]*A backup has no images/,
+    );
     const joinString = await printedJoinString(restored);
     const api = await adminClient(hosts, restored);
     t.same((await api.resource(secrets).get(at('password'))).data, { password });
     t.notOk(await has(api, 'after-the-backup'));
     t.not(await clusterId(restored), firstId);
+    await statusShows(restored, /^! node b: .*`flotilla node remove b`/m);
 
     await worker.daemon.stop();
     await startMachine(worker.host, 'join', joinString).ready();

@@ -47,7 +47,10 @@ void t.test('the checks name every cause, and change nothing', { skip }, async (
     /give --address one of 192\.0\.2\.11 \(eth0\)/,
   );
   const unreachable = `flotilla-worker:abcdef.0123456789abcdef@192.0.2.1:6443/sha256:${'0'.repeat(64)}`;
-  t.match(await refusal('join', unreachable, '--foreground'), /192\.0\.2\.1:6443: .*ECONNREFUSED/);
+  t.match(
+    await refusal('join', unreachable, '--foreground'),
+    /192\.0\.2\.1:6443: .*ECONNREFUSED.*check that Flotilla runs there/,
+  );
 
   await host.sh('ip address add 10.100.0.5/24 dev eth0');
   const init = await refusal('init', '--foreground', '--datastore-endpoint', 'nonsense');

@@ -47,8 +47,9 @@ export function restore(file: string, flags: SetUpFlags & PassphraseFlags, progr
   const passphrase = () => readPassphrase({ file: flags.passphraseFile, isNew: false });
   return withService(flags, program, async (options) => {
     const restored = await maintenance.restoreCluster({ ...machineFlags(flags), file, passphrase }, options);
-    const lost = restored.backup ? aftermath(`after ${restored.backup.takenAt}`) : [];
-    return [...lost, ...nextSteps(restored, options.state)];
+    const images = 'A backup has no images: run `flotilla image load` again for those that `flotilla image ls` lists.';
+    const lost = restored.backup ? [...aftermath(`after ${restored.backup.takenAt}`), images] : [];
+    return [...lost, ...nextSteps(restored, options)];
   });
 }
 

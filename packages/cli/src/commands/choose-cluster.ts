@@ -9,6 +9,7 @@ import {
   defaultMachineState,
   defaultStateBase,
   loadClusterConfig,
+  machineRunDirectory,
   readRunning,
   shippedConfig,
   stateDirectory,
@@ -22,7 +23,7 @@ export interface ClusterChoice {
   readonly cluster?: string | undefined;
 }
 
-/** @throws OperatingError `NOT_UP`, `AMBIGUOUS_CLUSTER` */
+/** @throws OperatingError `NOT_UP`, `AMBIGUOUS_CLUSTER`, `MACHINE_HIDDEN` */
 export function chooseRunning(choice: ClusterChoice): RunningCluster {
   const name = choice.cluster ?? (choice.config === undefined ? undefined : loadClusterConfig(choice.config).name);
   const configFlag = name === undefined ? '' : ` --config ${configWord(name, choice)}`;
@@ -32,6 +33,7 @@ export function chooseRunning(choice: ClusterChoice): RunningCluster {
     if (running) return running;
     throw new OperatingError('NOT_UP', `cluster ${name} is not up: \`${up}\` starts it`);
   }
+  refuseIfMachineIsHidden(choice);
   const all = allRunning(choice.stateDir);
   const [only] = all;
   if (!only) throw new OperatingError('NOT_UP', `no cluster is up in ${choice.stateDir}: \`${up}\` starts one`);
@@ -83,6 +85,21 @@ export function chooseMachine({ stateDir, cluster, config }: ClusterChoice): Sta
   const isDefault = stateDir === defaultStateBase;
   const state = stateDirectoryAt(isDefault ? defaultMachineState : resolve(stateDir));
   return existsSync(state.machine) && !(isDefault && allRunning(stateDir).length > 0) ? state : undefined;
+}
+
+/**
+ * Keeps a command from falling back to a local cluster on a machine of `init` or `join` whose state it does not see.
+ * @throws OperatingError `MACHINE_HIDDEN`, unless `--state-dir` is given or a local cluster is up
+ */
+export function refuseIfMachineIsHidden(choice: ClusterChoice): void {
+  const { stateDir } = choice;
+  if (stateDir !== defaultStateBase || !existsSync(machineRunDirectory)) return;
+  if (chooseMachine(choice) !== undefined || allRunning(stateDir).length > 0) return;
+  const remedy =
+    process.getuid?.() === 0
+      ? 'give the --state-dir with which it was set up'
+      : 'only root can read its state, so run the command with sudo';
+  throw new OperatingError('MACHINE_HIDDEN', `this machine is in a cluster of \`init\` or \`join\`: ${remedy}`);
 }
 
 /** The kubeconfig that was named, that of the environment, that of the local cluster that is up, or this server's. */

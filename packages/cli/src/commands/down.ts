@@ -1,12 +1,17 @@
 /** `flotilla down`: asks the supervisor of a cluster to stop it, and waits until it has. */
 import { type Clock, OperatingError, codeOf, sleep } from '@flotilla/base';
 import { processIdentity } from '@flotilla/cluster';
-import { type ClusterChoice, chooseRunning } from './choose-cluster.ts';
+import { type ClusterChoice, chooseMachine, chooseRunning } from './choose-cluster.ts';
 
 const deadlineMs = 10_000;
 
 /** @returns the name of the cluster that was stopped. @throws OperatingError `NOT_UP`, `STILL_UP` */
 export async function runDown(choice: ClusterChoice, clock: Clock): Promise<string> {
+  if (chooseMachine(choice)) {
+    const text =
+      '`down` is for local clusters. `systemctl stop flotilla` stops Flotilla on this machine, and `flotilla leave` takes it out of its cluster';
+    throw new OperatingError('NOT_UP', text);
+  }
   const { cluster, pid, identity } = chooseRunning(choice);
   askToStop(pid);
   const endMs = clock.monotonicMs() + deadlineMs;

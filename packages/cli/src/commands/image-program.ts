@@ -8,9 +8,7 @@ export function addImageCommands(program: Command, { screen, env, signal }: Prog
   const say = (line: string): void => screen.write(`${line}\n`);
   const context = { env, signal, report: say };
   const load = () => import('./image.ts');
-  const group = program
-    .command('image')
-    .description('load, pull, list and remove the images that the nodes of this machine share');
+  const group = program.command('image').description('load, pull, list and remove images');
   withDirectory(group.command('load <file>'))
     .description(
       'load images from an archive written by docker save, podman save or skopeo; on a server, for all machines',

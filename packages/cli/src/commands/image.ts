@@ -13,7 +13,7 @@ import {
   readRegistrySettings,
 } from '@flotilla/oci';
 import { textTable } from '../terminal/text-table.ts';
-import { type ClusterChoice, chooseMachine } from './choose-cluster.ts';
+import { type ClusterChoice, chooseMachine, refuseIfMachineIsHidden } from './choose-cluster.ts';
 
 export interface ImageFlags extends ClusterChoice {
   readonly imageDir?: string;
@@ -27,7 +27,9 @@ type MachineContext = Parameters<typeof shareImages>[0];
 
 /** Defined on a server of `flotilla init` or `join`, unless the flags name a store. */
 function serverOf(flags: ImageFlags, context: ImageContext): MachineContext | undefined {
-  const state = flags.imageDir === undefined ? chooseMachine(flags) : undefined;
+  if (flags.imageDir !== undefined) return undefined;
+  refuseIfMachineIsHidden(flags);
+  const state = chooseMachine(flags);
   return state && isServer(state) ? { ...context, state, clock: systemClock } : undefined;
 }
 
@@ -59,7 +61,9 @@ export async function loadArchive(
 ): Promise<readonly string[]> {
   const server = serverOf(flags, context);
   if (server) return (await shareImages(server, file, flags.name)).map((name) => `loaded ${name} for all machines`);
-  return (await withImages(flags, ({ load }) => load(file, flags.name))).map((name) => `loaded ${name}`);
+  const isWorker = flags.imageDir === undefined && chooseMachine(flags) !== undefined;
+  const where = isWorker ? ' for this machine only; load it on a server for all' : '';
+  return (await withImages(flags, ({ load }) => load(file, flags.name))).map((name) => `loaded ${name}${where}`);
 }
 
 /** Uses the credentials that `docker login` saved, if they are for the image's registry. */

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
-import { type StateDirectory, defaultMachineState, readRunning, stateDirectoryAt } from '@flotilla/cluster';
+import { defaultMachineState, readRunning, stateDirectoryAt } from '@flotilla/cluster';
 import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/cluster/machine';
 import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
 import { ownCommand, pathWord } from '../terminal/hints.ts';
@@ -84,7 +84,7 @@ export async function join(text: string, flags: SetUpFlags, program: ProgramCont
 
 async function setUp(request: MachineRequest, flags: SetUpFlags, program: ProgramContext): Promise<void> {
   const { setUpMachine } = await load();
-  await withService(flags, program, async (options) => nextSteps(await setUpMachine(request, options), options.state));
+  await withService(flags, program, async (options) => nextSteps(await setUpMachine(request, options), options));
 }
 
 /** Runs a command that starts the machine, and prints the lines that it returns. With `--foreground` it then stays. */
@@ -107,15 +107,23 @@ export async function withService(
 
 export function nextSteps(
   { record, joinString }: SetUpResult,
-  { root, kubeconfig }: StateDirectory,
+  { state: { root, kubeconfig }, env }: MachineContext,
 ): readonly string[] {
+  // The kubeconfig is root's, so a user of sudo can't just export its path.
+  const sudo = env['SUDO_USER'] === undefined ? '' : 'sudo ';
   const stateFlag = root === defaultMachineState ? '' : ` --state-dir ${pathWord(root)}`;
-  const indented = (...lines: readonly string[]): readonly string[] => ['', ...lines.map((line) => `    ${line}`)];
+  const indented = (...lines: readonly string[]): readonly string[] => [
+    '',
+    ...lines.map((line) => `    ${sudo}${line}`),
+  ];
   return [
     '',
     `This machine is ${record.role} ${record.nodeName} of the cluster, at ${record.address}.`,
     ...(record.role === 'server'
-      ? indented(`export KUBECONFIG=${pathWord(kubeconfig, '$PWD/')}`, 'kubectl get nodes')
+      ? indented(
+          `${ownCommand} status${stateFlag}`,
+          `kubectl --kubeconfig ${stateFlag === '' ? kubeconfig : pathWord(kubeconfig)} get nodes`,
+        )
       : []),
     ...(joinString === undefined
       ? []

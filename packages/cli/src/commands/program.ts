@@ -34,19 +34,24 @@ export function createProgram(context: ProgramContext): Command {
   const program = new Command('flotilla')
     .description('A Kubernetes cluster in one command.')
     .version(version, '--version', 'print the version')
-    .helpCommand('help [command]', 'display help for a command')
     .showHelpAfterError('(use --help for usage)');
-  addClusterCommands(program, context);
-  addTokenCommands(program, context);
+  program.commandsGroup('A local cluster:');
+  addLocalCommands(program, context);
+  program.commandsGroup('A cluster of several machines (as root):');
   addMachineCommands(program, context);
+  addTokenCommands(program, context);
   addBackupCommands(program, context);
+  program.commandsGroup('Any cluster:');
+  addStatusCommand(program, context);
   addAddonsCommands(program, context);
   addObjectCommands(program, context);
   addDashboardCommand(program, context);
   addSchedulingCommands(program, context);
   addImageCommands(program, context);
-  addCertsCommand(program, context);
+  program.commandsGroup('Single components:');
   for (const { kind, summary } of daemons) program.command(kind).description(summary).allowUnknownOption();
+  program.commandsGroup('Other commands:').helpCommand('help [command]', 'display help for a command');
+  addCertsCommand(program, context);
   const say = (line: string): void => context.screen.write(`${line}\n`);
   program
     .command('envtest')
@@ -63,7 +68,7 @@ export function createProgram(context: ProgramContext): Command {
   return program;
 }
 
-function addClusterCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+function addLocalCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   withState(program.command('up'))
     .description('start and supervise a cluster; Ctrl-C stops it')
     .addOption(
@@ -95,6 +100,9 @@ function addClusterCommands(program: Command, { screen, env, signal }: ProgramCo
       const { runDown } = await import('./down.ts');
       screen.write(`cluster ${await runDown(choice, systemClock)} is down\n`);
     });
+}
+
+function addStatusCommand(program: Command, { screen, env, signal }: ProgramContext): void {
   withChoice(program.command('status'))
     .description('show what is wrong with a cluster, and its members, nodes and processes')
     .option(

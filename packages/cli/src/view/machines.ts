@@ -9,6 +9,9 @@ export function renderMachines({ problems, members, nodes, lastBackupMs, process
   const table = (heading: readonly string[], rows: readonly (readonly string[])[]): string =>
     rows.length === 0 ? '' : textTable([heading, ...rows]);
   const backup = lastBackupMs === undefined ? 'none; `flotilla backup` on a server writes one' : timeText(lastBackupMs);
+  const tolerance = members.some(({ state }) => state === 'down')
+    ? `With all servers up, ${faultTolerance(members)}`
+    : faultTolerance(members).replace(/^the/, 'The');
   const sections = [
     problems.length === 0 ? 'All is well.' : problems.map((problem) => `! ${problem}`).join('\n'),
     table(
@@ -33,10 +36,8 @@ export function renderMachines({ problems, members, nodes, lastBackupMs, process
         time(lastSnapshotMs),
       ]),
     ),
-    processTable(processes),
-    members.length === 0 || nodes.length === 0
-      ? ''
-      : `With all servers up, ${faultTolerance(members)}.\nLast backup: ${backup}`,
+    processTable(processes.map((one) => ({ ...one, name: one.component }))),
+    members.length === 0 || nodes.length === 0 ? '' : `${tolerance}.\nLast backup: ${backup}`,
   ];
   return sections.filter((section) => section !== '').join('\n\n');
 }

@@ -9,6 +9,7 @@ import { endPods } from '../components/worker/kubelet-runtime.ts';
 import { cleanNodeNetwork } from '../node/pod-network.ts';
 import { hostCsiDirectory } from '../plan/data-plane.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
+import { machineRunDirectory } from '../state/state-directory.ts';
 import type { MachineContext } from './context.ts';
 import { hasNodeRun } from './host-spec.ts';
 
@@ -32,7 +33,7 @@ export async function cleanMachine(
   const files = [kubeconfig, etcdctl, apiServers, generation, running, join(root, '.gitignore'), machine];
   for (const path of [...directories, logs, snapshots, pki, ...files]) await removeTree(path);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
-  for (const directory of [volumes, root]) removeIfEmpty(directory);
+  for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);
 }
 
 async function removeContainerdPods(endpoint: string, report: MachineContext['report']): Promise<void> {

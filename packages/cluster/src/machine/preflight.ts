@@ -124,7 +124,8 @@ export async function storeReachProblems(host: string): Promise<readonly string[
   return (await Promise.all(checks)).flat();
 }
 
-function connectProblem(host: string, port: number): Promise<string | undefined> {
+/** Resolves to why no TCP connection is made within 5 s, or to undefined. */
+export function connectProblem(host: string, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = createConnection({ host, port, timeout: connectTimeoutMs });
     const end = (problem?: string): void => {

@@ -76,8 +76,12 @@ export async function newRecord(
  */
 export async function resumedRecord(record: MachineRecord, request: MachineRequest): Promise<MachineRecord> {
   const init = request.type === 'init' ? request : undefined;
+  if (roleOf(request) !== record.role) {
+    refuse([
+      `this machine is already ${record.role} ${record.nodeName} of a cluster: run the command on the new machine, or, to make this one a ${roleOf(request)}, \`flotilla leave\` first`,
+    ]);
+  }
   const fixed = [
-    ['role', record.role, roleOf(request)],
     ['--node-name', record.nodeName, request.nodeName],
     ['--runtime', record.runtime.type, request.runtime?.type],
     ['--pod-cidr', record.settings.podCidr, init?.podCidr],

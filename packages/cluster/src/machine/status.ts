@@ -6,6 +6,7 @@ import { newestGeneration, ownGeneration } from '../backup/generation.ts';
 import { readSchedule } from '../backup/snapshots.ts';
 import { type MemberReport, nodeReport } from '../components/host/reports.ts';
 import { observeMembers } from '../components/host/store-report.ts';
+import { machinePorts } from '../config/machine-spec.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 import { type RunningProcess, readRunning } from '../state/running-file.ts';
 import { statusReport } from '../trust/objects.ts';
@@ -13,6 +14,7 @@ import { openStore, withClients } from './clients.ts';
 import { type MachineContext, requireRecord } from './context.ts';
 import { whyNotReady } from './drain.ts';
 import { serverLabel } from './leave.ts';
+import { connectProblem } from './preflight.ts';
 import { processTitle } from './supervisor.ts';
 
 export interface NodeStatus {
@@ -73,23 +75,55 @@ export async function machineStatus(context: MachineContext): Promise<ClusterSta
   const record = requireRecord(state);
   const isReplaced = record.role === 'server' && newestGeneration(state) > ownGeneration(state);
   const observed = isReplaced ? undefined : await askMembers(record, context);
-  const status = await withClients(context, record, ({ api }) => clusterStatus(api, context, observed)).catch(
-    (error: unknown): ClusterStatus => {
-      const problems = [...memberProblems(observed ?? []), messageOf(error)];
-      return { problems, members: observed ?? [], nodes: [], lastBackupMs: undefined, processes: [] };
-    },
-  );
+  const status = await askCluster(record, context, observed);
+  const blocked = record.role === 'server' ? await kubeletProblems(status.nodes, record) : [];
   const processes = readRunning(state.running)?.processes;
   const own = [
     ...(isReplaced
       ? ['the cluster was restored or recovered without this server: run `flotilla leave --force`, and join again']
       : []),
-    ...(processes ? [] : ['Flotilla does not run on this machine: see `systemctl status flotilla`']),
+    ...(processes
+      ? []
+      : [
+          'Flotilla does not run on this machine: start it with `systemctl start flotilla`, or without systemd `flotilla resume`',
+        ]),
   ];
   const failing = (processes ?? [])
     .filter((one) => one.state !== 'ready')
     .map(({ name, lastExit }) => `${processTitle(record, name)} ${lastExit ?? 'is not ready'}: see ${state.log(name)}`);
-  return { ...status, problems: [...own, ...status.problems, ...failing], processes: processes ?? [] };
+  return { ...status, problems: [...own, ...status.problems, ...blocked, ...failing], processes: processes ?? [] };
+}
+
+async function askCluster(
+  record: MachineRecord,
+  context: MachineContext,
+  observed: readonly MemberReport[] | undefined,
+): Promise<ClusterStatus> {
+  const members = observed ?? [];
+  const withoutApi = { problems: memberProblems(members), members, nodes: [], lastBackupMs: undefined, processes: [] };
+  // No API server is ready then, and waiting for one takes half a minute.
+  if (quorumProblem(members) !== undefined) return withoutApi;
+  try {
+    return await withClients(context, record, ({ api }) => clusterStatus(api, context, observed));
+  } catch (error) {
+    return { ...withoutApi, problems: [...withoutApi.problems, messageOf(error)] };
+  }
+}
+
+/** A node is Ready even if a firewall hides its kubelet, and `join` can't tell: only servers connect to that port. */
+async function kubeletProblems(all: readonly NodeStatus[], { nodeName }: MachineRecord): Promise<readonly string[]> {
+  const { kubelet: port } = machinePorts;
+  // Only Flotilla's machines report their certificates.
+  const machines = all.filter((node) => node.problem === undefined && node.certificatesExpireMs !== undefined);
+  const checks = machines
+    .filter(({ name }) => name !== nodeName)
+    .map(async ({ name, address }) => {
+      const problem = await connectProblem(address, port);
+      return problem === undefined
+        ? []
+        : `the kubelet of ${name} can't be reached (${problem}), so logs, exec and metrics fail: open TCP port ${port} of ${address} for the servers`;
+    });
+  return (await Promise.all(checks)).flat();
 }
 
 /** Undefined on a worker, and if no member answers. */
@@ -105,25 +139,33 @@ async function askMembers(
 
 function nodeStatus(node: Node): NodeStatus {
   const { name, labels = {}, annotations = {} } = node.metadata;
+  const isSilent = node.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'Unknown');
   return {
     name,
     role: serverLabel in labels ? 'server' : 'worker',
     address: node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '',
     version: node.status?.nodeInfo?.kubeletVersion ?? '',
-    problem: whyNotReady(node),
+    problem:
+      isSilent === true
+        ? `it has stopped reporting; if its machine is gone for good, run \`flotilla node remove ${name}\``
+        : whyNotReady(node),
     certificatesExpireMs: timeOf(annotations[nodeReport.certificatesExpire]),
     lastSnapshotMs: timeOf(annotations[nodeReport.lastSnapshot]),
   };
 }
 
-function memberProblems(members: readonly MemberReport[]): readonly string[] {
+function quorumProblem(members: readonly MemberReport[]): string | undefined {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const up = voters.filter(({ state }) => state !== 'down').length;
+  if (voters.length === 0 || 2 * up > voters.length) return undefined;
   const remedy = 'bring servers back, or run `flotilla recover` on the one with the least lag';
+  return `the store has lost its quorum (${up} of ${voters.length} voters answer): ${remedy}`;
+}
+
+function memberProblems(members: readonly MemberReport[]): readonly string[] {
+  const quorum = quorumProblem(members);
   return [
-    ...(voters.length > 0 && 2 * up <= voters.length
-      ? [`the store has lost its quorum (${up} of ${voters.length} voters answer): ${remedy}`]
-      : []),
+    ...(quorum === undefined ? [] : [quorum]),
     ...members.flatMap(({ name, state, lag, errors }) => [
       ...(state === 'down' ? [`member ${name} does not answer`] : []),
       ...(state === 'no leader' ? [`member ${name} has no leader`] : []),

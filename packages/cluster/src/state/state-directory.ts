@@ -65,6 +65,8 @@ export interface KeyPairFiles {
 
 export const defaultStateBase = '.flotilla';
 export const defaultMachineState = '/var/lib/flotilla';
+/** Exists from the first start of a host's node until `leave` or a reboot. Unlike the machine's record, every user can see it. */
+export const machineRunDirectory = '/run/flotilla';
 
 /** @param base the parent of all clusters' state directories */
 export function stateDirectory(cluster: string, base = defaultStateBase): StateDirectory {

@@ -69,6 +69,15 @@ function isSignedWith(token: string, info: Pick<ConfigMap, 'data'>): boolean {
 }
 
 function reasonOf(error: unknown): string {
-  const isAboutTime = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID'].includes(codeOf(error) ?? '');
-  return messageOf(error) + (isAboutTime ? `; check this machine's clock, which says ${new Date().toISOString()}` : '');
+  const remedy = remedyFor(codeOf(error));
+  return messageOf(error) + (remedy === undefined ? '' : `; ${remedy}`);
+}
+
+function remedyFor(code = ''): string | undefined {
+  if (['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID'].includes(code))
+    return `check this machine's clock, which says ${new Date().toISOString()}`;
+  if (code === 'ECONNREFUSED') return 'check that Flotilla runs there, and that no firewall rejects this TCP port';
+  if (['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'].includes(code))
+    return 'open this TCP port there. If the server has another address on a network that both share, give it that as --address';
+  return undefined;
 }

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { isRecord } from '@flotilla/base';
+import { OperatingError, isRecord } from '@flotilla/base';
 
 export interface HttpsCall {
   readonly url: string;
@@ -36,7 +36,7 @@ export async function httpsCall({ url, authority, post, signal }: HttpsCall): Pr
       headers: { authorization: `Bearer ${post.token}`, 'content-type': 'application/json' },
     }),
   });
-  call.on('timeout', () => call.destroy(new Error(`no response in ${timeoutMs / 1_000} s`)));
+  call.on('timeout', () => call.destroy(new OperatingError('ETIMEDOUT', `no response in ${timeoutMs / 1_000} s`)));
   call.end(post && JSON.stringify(post.body));
   const [response] = (await once(call, 'response')) as [IncomingMessage];
   call.on('error', (error) => response.destroy(error));
