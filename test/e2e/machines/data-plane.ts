@@ -1,5 +1,7 @@
 /** Pods, DNS, Services, policies, ingress and volumes across hosts. A further worker, `x`, runs containerd behind a router. */
+import { writeFileSync } from 'node:fs';
 import { events, ingresses, persistentVolumes, services } from '@flotilla/api';
+import { makeCertificate } from '@flotilla/base/certificate';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
@@ -33,13 +35,14 @@ interface Bench extends MachineCluster {
   /** The `web` pods of `a`, `w` and `x`. */
   readonly webPods: readonly { readonly name: string; readonly ip: string; readonly node: string }[];
   /** Asks from outside the cluster until there is an answer. */
-  fetch(url: string): Promise<string>;
+  fetch(url: string, ...curlFlags: readonly string[]): Promise<string>;
   inPod(pod: string, script: string): Promise<string>;
 }
 
 export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<void> {
   const bench = await openBench(t, cluster);
   await testPods(t, bench);
+  if (sized({ small: false, full: true })) await testEveryServer(t, bench);
   await testLoadBalancers(t, bench);
   await testIngress(t, bench);
   await testPolicies(t, bench);
@@ -90,7 +93,8 @@ async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
       ip: status?.podIP ?? '',
       node: spec.nodeName ?? '',
     })),
-    fetch: (url) => hosts.outside.sh('curl -fsS --max-time 2 --retry 40 --retry-delay 1 --retry-all-errors "$1"', url),
+    fetch: (...args) =>
+      hosts.outside.sh('curl -fsS --max-time 2 --retry 40 --retry-delay 1 --retry-all-errors "$@"', ...args),
     inPod: (pod, script) =>
       kubectl(
         'exec',
@@ -171,6 +175,27 @@ async function testPods(t: Test, bench: Bench): Promise<void> {
   );
 }
 
+async function testEveryServer(t: Test, bench: Bench): Promise<void> {
+  for (const { host } of bench.servers) {
+    await t.test(`logs, exec, metrics and the dashboard work on server ${host.name}`, async (t) => {
+      const kubectl = kubectlOn(host);
+      for (const { name, node } of bench.webPods) {
+        t.equal(await kubectl('logs', name), `serving on ${node}`);
+        t.equal(await kubectl('exec', name, '--', 'cat', '/tmp/index.html'), node);
+      }
+      await eventually(
+        'kubectl top shows every node',
+        async () => (await kubectl('top', 'nodes')).match(/^\w +\d+m /gm)?.length === allHosts(bench).length,
+      );
+      const dashboard = host.start(['flotilla', 'dashboard']);
+      t.teardown(async () => void (await dashboard.stop()));
+      const [, link = ''] = await dashboard.printed(/^(http:\S+)\n/);
+      t.match(await host.sh('curl -fsS "$1"', link), '<html');
+      t.match(await host.sh('curl -fsS "$1../api/v1/nodes/x"', link), '"name":"x"');
+    });
+  }
+}
+
 async function testLoadBalancers(t: Test, bench: Bench): Promise<void> {
   const { api, worker, kubectl, fetch } = bench;
   const listed = async (name: string): Promise<string> =>
@@ -215,9 +240,10 @@ async function testLoadBalancers(t: Test, bench: Bench): Promise<void> {
 }
 
 async function testIngress(t: Test, bench: Bench): Promise<void> {
-  const { api, kubectl, fetch } = bench;
+  const { hosts, api, kubectl, fetch } = bench;
+  const backend = { service: { name: 'web', port: { number: webPort } } };
   await t.test('every node serves Ingresses at port 80', async (t) => {
-    const spec = { defaultBackend: { service: { name: 'web', port: { number: webPort } } } };
+    const spec = { defaultBackend: backend };
     await kubectl.apply({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata: { name: 'web' }, spec });
     const addresses = allHosts(bench).map(({ address }) => address);
     for (const address of addresses) t.match(await fetch(address), /^[awx]$/);
@@ -225,6 +251,38 @@ async function testIngress(t: Test, bench: Bench): Promise<void> {
       const { status } = await api.resource(ingresses).get({ namespace, name: 'web' });
       return status?.loadBalancer?.ingress?.map(({ ip }) => ip).join() === addresses.join();
     });
+  });
+
+  await t.test('every node serves Ingresses at port 443, with the certificate of their Secret', async (t) => {
+    const { certificate, key } = await makeCertificate({
+      subject: { commonName: 'web.test' },
+      purpose: { type: 'self-signed-server', hosts: ['web.test'] },
+      notBefore: new Date(0),
+      notAfter: new Date(Date.now() + 86_400_000),
+    });
+    const metadata = { name: 'secure' };
+    const spec = {
+      tls: [{ hosts: ['web.test'], secretName: 'secure' }],
+      rules: [{ host: 'web.test', http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
+    };
+    await kubectl.apply(
+      {
+        apiVersion: 'v1',
+        kind: 'Secret',
+        metadata,
+        type: 'kubernetes.io/tls',
+        stringData: { 'tls.crt': certificate, 'tls.key': key },
+      },
+      { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, spec },
+    );
+    const authority = `${hosts.directory}/web.crt`;
+    writeFileSync(authority, certificate);
+    for (const { address } of allHosts(bench))
+      t.match(
+        await fetch('https://web.test', '--cacert', authority, '--resolve', `web.test:443:${address}`),
+        /^[awx]$/,
+      );
+    await kubectl('delete', '--ignore-not-found', 'ingress', 'secure');
   });
 
   await t.test('the ingress add-on is disabled and enabled on all machines', async (t) => {
@@ -235,6 +293,7 @@ async function testIngress(t: Test, bench: Bench): Promise<void> {
         return !items.some(({ spec: { type } }) => type === 'LoadBalancer');
       });
     await a.host.sh('flotilla addons disable ingress');
+    t.match(await b.host.sh('flotilla addons list'), /^ingress +disabled/m);
     await untilPortIsFree();
     for (const { host } of bench.servers) {
       await eventually(

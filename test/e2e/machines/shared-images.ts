@@ -1,9 +1,12 @@
 /** Images that an administrator loads on a server run on all machines. */
 import { readdirSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join } from 'node:path';
-import { type Pod, configMaps, nodes, pods } from '@flotilla/api';
+import { pipeline } from 'node:stream';
+import { type Pod, configMaps, nodes, pods, secrets } from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
-import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { createSocketFactory } from '@flotilla/linux';
+import { busyboxEntries, openPrivateRegistry, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
 import { type Machine, type MachineCluster, eventually, isReady, stateDirectory } from './machines.ts';
 
@@ -21,11 +24,21 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     return host.sh('flotilla image load /var/lib/image.tar "$@"', ...flags);
   };
   /** Resolves to the image's version, or to why the pod waits. */
-  const run = async ({ host }: Machine, image: string, imagePullPolicy: string): Promise<string | undefined> => {
+  const run = async (
+    { host }: Machine,
+    image: string,
+    imagePullPolicy: string,
+    extra: object = {},
+  ): Promise<string | undefined> => {
     const containers = [
-      { name: 'main', image, imagePullPolicy, command: ['/bin/sh', '-c', 'cat /version > /dev/termination-log'] },
+      {
+        name: 'main',
+        image,
+        imagePullPolicy,
+        command: ['/bin/sh', '-c', 'cat /version /srv/index.html >/dev/termination-log'],
+      },
     ];
-    const spec = { nodeName: host.name, restartPolicy: 'Never', containers };
+    const spec = { nodeName: host.name, restartPolicy: 'Never', containers, ...extra };
     const resource = api.resource(pods);
     const { metadata } = await resource.create({
       apiVersion: 'v1',
@@ -74,6 +87,20 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     );
   });
 
+  if (sized({ small: false, full: true })) {
+    await t.test('an image that a server has pulled with credentials is not shared', async (t) => {
+      const { image, secret } = await openPrivateRegistry(t);
+      await allowRegistry(t, b, new URL(`http://${image}`));
+      await api.resource(secrets).create(secret);
+      const withSecret = { imagePullSecrets: [{ name: secret.metadata.name }] };
+      t.equal(await run(b, image, 'IfNotPresent', withSecret), 'hello');
+      t.match(await b.host.sh('flotilla image ls'), /team\/web:1 .* no$/m);
+      for (const one of [a, worker, onContainerd])
+        t.match(await run(one, image, 'Never', withSecret), /is not present with pull policy of Never/);
+      await api.resource(secrets).delete(secret.metadata);
+    });
+  }
+
   await t.test('an image outlives the server on which it was loaded, and a damaged copy is not used', async (t) => {
     const before = readdirSync(a.host.path(blobs));
     await load(c, 'app:latest', 'third');
@@ -95,4 +122,21 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     t.notMatch(JSON.stringify((await api.resource(configMaps).get(list)).data ?? {}), /library\/app/);
     t.match(await run(c, 'app', 'Never'), /is not present with pull policy of Never/);
   });
+}
+
+/** Lets a machine pull from a registry on the test's loopback. It restarts Flotilla there. */
+async function allowRegistry(t: Test, machine: Machine, { host: registry, origin, port }: URL): Promise<void> {
+  const address = { host: '127.0.0.1', port: Number(port) };
+  const sockets = createSocketFactory([`--net=${machine.host.path('/proc/1/ns/net')}`]);
+  const relay = await sockets.listen(address);
+  relay.on('connection', (near) => pipeline(near, connect(address), near, () => near.destroy()));
+  t.teardown(() => {
+    relay.close();
+    sockets.close();
+  });
+  const settings = JSON.stringify({ mirrors: { [registry]: { endpoint: [origin] } } });
+  await machine.host.sh('mkdir -p /etc/flotilla; echo "$1" >/etc/flotilla/registries.yaml', settings);
+  await machine.daemon.stop();
+  machine.start();
+  await machine.ready();
 }
