@@ -1,6 +1,6 @@
 /** Loads the server, CA and credentials of a kubeconfig context, and generates single-context kubeconfigs. */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { OperatingError, messageOf } from '../errors.ts';
 import { isRecord } from '../is-record.ts';
@@ -60,9 +60,10 @@ export async function loadKubeconfig(
   options: { readonly context?: string } = {},
 ): Promise<KubeconfigOptions> {
   try {
-    const config = await parse(await readFile(path, 'utf8'));
+    // The files are small, and `followKubeconfig` polls them: four trips to the thread pool for each would cost far more.
+    const config = await parse(readFileSync(path, 'utf8'));
     if (!isRecord(config)) throw new Error('not a YAML or JSON object');
-    return await optionsOf(config, { contextName: options.context, directory: dirname(path) });
+    return optionsOf(config, { contextName: options.context, directory: dirname(path) });
   } catch (cause) {
     throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${path}: ${messageOf(cause)}`, { cause });
   }
@@ -119,7 +120,7 @@ interface Selection {
   readonly directory: string;
 }
 
-async function optionsOf(config: Section, { contextName, directory }: Selection): Promise<KubeconfigOptions> {
+function optionsOf(config: Section, { contextName, directory }: Selection): KubeconfigOptions {
   const context = named(config, {
     list: 'contexts',
     entry: 'context',
@@ -131,12 +132,8 @@ async function optionsOf(config: Section, { contextName, directory }: Selection)
     if (unsupported in user) throw new Error(`"${unsupported}" credentials are not supported`);
   }
   const pem = (section: Section, field: string) => material(section, field, directory);
-  const [ca, cert, key, tokenFile] = await Promise.all([
-    pem(cluster, 'certificate-authority'),
-    pem(user, 'client-certificate'),
-    pem(user, 'client-key'),
-    pem(user, 'tokenFile'),
-  ]);
+  const ca = pem(cluster, 'certificate-authority');
+  const [cert, key, tokenFile] = ['client-certificate', 'client-key', 'tokenFile'].map((field) => pem(user, field));
   const server = text(cluster, 'server');
   if (server === undefined) throw new Error('no server found for the cluster');
   return {
@@ -170,9 +167,9 @@ function named(config: Section, { list, entry, name }: NamedEntry): Section {
 }
 
 /** PEM or token from `FIELD-data` (base64) or the file that `FIELD` names. */
-async function material(section: Section, field: string, directory: string): Promise<string | undefined> {
+function material(section: Section, field: string, directory: string): string | undefined {
   const data = text(section, `${field}-data`);
   if (data !== undefined) return Buffer.from(data, 'base64').toString('utf8');
   const file = text(section, field);
-  return file === undefined ? undefined : await readFile(resolve(directory, file), 'utf8');
+  return file === undefined ? undefined : readFileSync(resolve(directory, file), 'utf8');
 }

@@ -1,15 +1,8 @@
 /**
- * Timer coalescing: the processes of one machine run their periodic work at the same moments. The machine wakes only
- * once, and the server can batch the requests. Each machine has its own phase, so the requests of hundreds of machines
- * are still spread evenly.
+ * Timer coalescing: periodic work runs at multiples of its period on the wall clock, and so at the same moments in all
+ * processes, and on all machines whose clocks are set. A server then wakes once for all its clients, and batches their requests.
  */
-import { hostname } from 'node:os';
 import type { Clock } from './clock.ts';
-import { crc32 } from '../disk/crc32.ts';
-
-/** Longer than any period, so that two machines get different moments whatever the period is. */
-const machineMoments = 3_600_000;
-const ownMomentMs = crc32(Buffer.from(hostname())) % machineMoments;
 
 /**
  * A timer may fire a little early, or the clock may have been set. A moment that is less than this share of the period
@@ -18,10 +11,10 @@ const ownMomentMs = crc32(Buffer.from(hostname())) % machineMoments;
 const earlyShare = 1 / 16;
 
 /**
- * Milliseconds until the next tick that all processes on this machine share, so that their timers coalesce. Ticks are
+ * Milliseconds until the next tick that all processes share, so that their timers coalesce. Ticks are
  * `periodMs` apart; the result is at most 17/16 of that.
  */
 export function untilSharedMoment(clock: Clock, periodMs: number): number {
-  const leftMs = periodMs - ((clock.wallMs() + ownMomentMs) % periodMs);
+  const leftMs = periodMs - (clock.wallMs() % periodMs);
   return leftMs < periodMs * earlyShare ? leftMs + periodMs : leftMs;
 }
