@@ -120,9 +120,9 @@ t.test('the Lease object shows who leads, and counts the changes', async (t) => 
   const spec = async () =>
     (await server.client().resource(leases).get({ namespace: 'kube-system', name: 'kube-test' })).spec;
   const a = startCandidate(clock, { client: server.client(), identity: 'a' });
-  await clock.advance(8000);
+  await clock.advance(24_000);
   const held = await spec();
-  t.match(held, { holderIdentity: 'a', leaseDurationSeconds: 15, leaseTransitions: 0 });
+  t.match(held, { holderIdentity: 'a', leaseDurationSeconds: 45, leaseTransitions: 0 });
   t.ok((held?.renewTime ?? '') > (held?.acquireTime ?? ''), 'it is renewed');
   const b = startCandidate(clock, { client: server.client(), identity: 'b' });
   a.stop.abort();

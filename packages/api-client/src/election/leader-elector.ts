@@ -146,11 +146,14 @@ function endingOf(work: Promise<void>): Promise<Ending> {
  * longer to match.
  */
 const shownTtls = 3;
+/** A short TTL buys a fast failover, and need not cost more writes than the default one. */
+const minShownSeconds = 45;
+const showRetryMs = 2_000;
 
 /** Keeps the Lease object current while the term lasts. Only a lost fence makes it fail. */
 async function showLease(term: LeaderTerm, options: ElectionOptions): Promise<void> {
   const { name, identity, clock, logger } = options;
-  const ttlSeconds = shownTtls * options.ttlSeconds;
+  const ttlSeconds = Math.max(minShownSeconds, shownTtls * options.ttlSeconds);
   let written: Lease | undefined;
   while (!term.signal.aborted) {
     try {
@@ -163,6 +166,6 @@ async function showLease(term: LeaderTerm, options: ElectionOptions): Promise<vo
       if (!term.signal.aborted)
         logger.debug('failed to update the Lease', { election: name, reason: messageOf(error) });
     }
-    await sleep(clock, untilSharedMoment(clock, (ttlSeconds * 1000) / 2), term.signal);
+    await sleep(clock, written ? untilSharedMoment(clock, (ttlSeconds * 1000) / 2) : showRetryMs, term.signal);
   }
 }
