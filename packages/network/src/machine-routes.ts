@@ -3,6 +3,7 @@
  * one nftables table. Each pass reads the kernel's state, so it also repairs what an earlier kubelet or an
  * administrator left.
  */
+import { readFileSync } from 'node:fs';
 import { OperatingError, ipAddressIn, ipFamilyOf } from '@flotilla/base';
 import { type PodRoute, tunnelMacOf } from './route-plan.ts';
 import { runTool } from './run-tool.ts';
@@ -53,6 +54,11 @@ export async function readLinks(nodeAddress: string): Promise<MachineLinks> {
     mtu: own.mtu,
     tunnelMac: links.find(({ ifname }) => ifname === tunnel)?.address,
   };
+}
+
+/** The IPv4 routes, and the nftables chains with their policies, as text that is good only for comparing. */
+export async function networkOutline(): Promise<string> {
+  return readFileSync('/proc/net/route', 'latin1') + (await runTool(['nft', '--handle', 'list', 'chains']));
 }
 
 export interface RuleInput extends NodeRanges {

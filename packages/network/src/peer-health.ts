@@ -1,7 +1,7 @@
 /**
  * A machine's own evidence of which nodes are down. The control plane needs several seconds to give a node up, and may be down itself.
  *
- * Each second it connects to every node's probe address, whose kernel answers with a reset whatever Flotilla does there. A node is
+ * Each second it connects to every other node's probe address, whose kernel answers with a reset whatever Flotilla does there. A node is
  * suspected if it has answered before and now does not; one that never has, such as a kubeadm node, is not. A wrong suspicion costs
  * nothing but balance, as long as the user of the evidence falls back to suspected endpoints when it has no others.
  */
@@ -21,6 +21,8 @@ import {
 
 export interface PeerHealthOptions {
   readonly client: ApiClient;
+  /** This machine's node, which is not probed. */
+  readonly nodeName?: string | undefined;
   /** Default: from this process's network. */
   readonly dial?: Dial;
   readonly clock: Clock;
@@ -50,6 +52,7 @@ export async function answersProbe(address: string, dial: Dial, clock: Clock): P
 
 export function watchPeers({
   client,
+  nodeName,
   dial = dialTcp,
   clock,
   logger,
@@ -68,7 +71,7 @@ export function watchPeers({
   };
   const probe = async ({ metadata: { name }, spec }: Node): Promise<void> => {
     const address = probeAddressIn(spec.podCIDRs);
-    if (address === undefined || probing.has(name)) return;
+    if (address === undefined || name === nodeName || probing.has(name)) return;
     probing.add(name);
     const isUp = await answersProbe(address, dial, clock);
     probing.delete(name);

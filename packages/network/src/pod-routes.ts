@@ -4,7 +4,7 @@ import { type Node, internalAddressOf, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
 import { type CleanupHook, registerCleanupHook } from '@flotilla/linux';
-import { type NodeRanges, readLinks, routesRemoval, setRoutes, setRules } from './machine-routes.ts';
+import { type NodeRanges, networkOutline, readLinks, routesRemoval, setRoutes, setRules } from './machine-routes.ts';
 import { ensureManagedNetwork, probeNamespace } from './managed-network.ts';
 import { placeOnly } from './peer-health.ts';
 import { planRoutes } from './route-plan.ts';
@@ -39,8 +39,10 @@ export interface PodRoutes {
   close(): Promise<void>;
 }
 
-/** The kernel silently drops the routes of a link that goes down, so they are checked this often. */
-const resyncMs = 30_000;
+/** The kernel silently drops the routes of a link that goes down, and firewalls flush rules, so both are checked this often. */
+const checkMs = 30_000;
+/** A pass runs a dozen programs, so without a sign of drift it is rare. */
+const resyncMs = 600_000;
 const retryMs = 2_000;
 
 export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
@@ -75,7 +77,8 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
       const failure = await converge().then(() => undefined, messageOf);
       if (failure !== undefined) logger.warn('failed to set the routes to other nodes', { reason: failure });
       tell(failure);
-      await sleep(clock, failure === undefined ? resyncMs : retryMs, AbortSignal.any([signal, nudge.signal]));
+      const interrupted = AbortSignal.any([signal, nudge.signal]);
+      await (failure === undefined ? untilDrift(clock, interrupted) : sleep(clock, retryMs, interrupted));
     }
   };
 
@@ -95,6 +98,17 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
     problem: () => problem && `pod network not ready: ${problem}`,
     close: async () => cleanup?.execute(),
   };
+}
+
+/** Resolves when the machine's routes or chains have changed, a resync is due, or the signal is aborted. */
+async function untilDrift(clock: Clock, signal: AbortSignal): Promise<void> {
+  // The next pass reports why it can't be read.
+  const read = (): Promise<string | undefined> => networkOutline().catch(() => undefined);
+  const converged = await read();
+  for (let waitedMs = 0; waitedMs < resyncMs; waitedMs += checkMs) {
+    await sleep(clock, checkMs, signal);
+    if (signal.aborted || converged === undefined || (await read()) !== converged) return;
+  }
 }
 
 function placeOf({ spec, status }: Node): string {
