@@ -44,7 +44,7 @@ void t.test('the loopback balancer cuts the connections to a silent server, and 
   };
   const [own, other, port] = await Promise.all([serve('own'), serve('other'), freePort()]);
   const serversFile = join(stateDirectory, 'api-servers.json');
-  await start(t, 'loopback-balancer', { port, stateDirectory, own });
+  await start(t, 'loopback-balancer', { port, stateDirectory, own, probePeriodMs: 200 });
   const ask = (path: string): Promise<string> =>
     new Promise((resolve, reject) => {
       const options = { host: '127.0.0.1', port, path, servername, ca: readFileSync(authorityFile), agent: false };

@@ -68,3 +68,23 @@ t.test("a burst of work does not make a kubelet's young generation grow", async 
   t.equal(stdout, 'true 500000\n');
   t.equal(stderr, '', 'V8 knows each flag');
 });
+
+t.test('a control plane that has rested optimizes its code again under load', async (t) => {
+  const restThenWork = `
+    import { setImmediate, setTimeout } from 'node:timers/promises';
+    import { tuneForControlPlane } from ${JSON.stringify(engine)};
+    tuneForControlPlane();
+    await setTimeout(2100);
+    const work = (list) => list.reduce((sum, one) => sum + one, 0);
+    %NeverOptimizeFunction(burst);
+    function burst() {
+      for (let i = 0; i < 20_000; i++) work([i, 1]);
+    }
+    while (!%ActiveTierIsTurbofan(work)) {
+      burst();
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+      await setImmediate();
+    }`;
+  const { stderr } = await run(process.execPath, ['--allow-natives-syntax', '--input-type=module', '-e', restThenWork]);
+  t.equal(stderr, '', 'V8 knows each flag');
+});

@@ -1,7 +1,7 @@
 /** A daemon that runs several planned components in its process: the control plane or the agent of a host. */
 import { type OptionTable, OperatingError, markHandled, systemRandomness } from '@flotilla/base';
 import type { Daemon, Shared } from '../components/component.ts';
-import { tuneForKubelet } from '../components/v8-flags.ts';
+import { tuneForControlPlane, tuneForKubelet } from '../components/v8-flags.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
 import { type LaunchContext, launch } from './launch.ts';
 import { createPlanManager } from './plan-manager.ts';
@@ -40,6 +40,6 @@ export function processGroup(name: string): Daemon<typeof table> {
       });
       return Promise.resolve({ ready, stopped, close: () => manager.close() });
     },
-    ...(name === 'agent' && { tuneProcess: tuneForKubelet }),
+    tuneProcess: name === 'agent' ? tuneForKubelet : tuneForControlPlane,
   };
 }

@@ -11,6 +11,7 @@ import {
   type OptionTable,
   type OptionValues,
   type Running,
+  type Suspects,
   logLevels,
   parseOptions,
 } from '@flotilla/base';
@@ -87,6 +88,8 @@ export interface NamespacesOutput {
 /** Live objects that a component lends to those in its process that wait for it. */
 export interface Shared {
   readonly admin?: AdminClients;
+  /** The nodes that the proxy avoids. */
+  readonly suspects?: Suspects;
   readonly clusterNetwork?: {
     /** Dials pods and nodes. */
     readonly access: NetworkAccess;

@@ -20,6 +20,7 @@
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
+import { performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 
 /** Whether V8 decides by a function's runs when to optimize it. */
@@ -38,6 +39,9 @@ const bytesUntilOptimized = ['--interrupt-budget=11264'];
 const runsOfSameTypes = '--minimum-invocations-after-ic-update=50';
 /** Memory may grow by this share of the heap between two collections, percent. */
 const heapGrowth = '--heap-growing-percent=300';
+
+/** Set in the `hostEnvironment`. */
+const hostVariable = 'FLOTILLA_ON_HOST';
 
 /** A `nice` value: about a tenth of the weight of a normal thread. */
 const compilerNiceness = 10;
@@ -59,14 +63,17 @@ export function tuneForScheduler(): void {
   if (Number.parseInt(process.versions.v8, 10) >= 13) setFlagsFromString(runsOfLongBurst);
 }
 
-/** Like `tuneForServer`, for a process that holds a store. An API server gains nothing by rarer collections. */
+/**
+ * Like `tuneForServer`, for a process that holds a store. An API server gains nothing by rarer collections, and
+ * on a host the memory is meant for pods.
+ */
 export function tuneForStore(): void {
   tuneForServer();
-  setFlagsFromString(heapGrowth);
+  if (process.env[hostVariable] === undefined) setFlagsFromString(heapGrowth);
 }
 
 /**
- * A kubelet is mostly idle, on a machine whose memory is meant for pods.
+ * A kubelet is mostly idle, like a host's supervisor, on a machine whose memory is meant for pods.
  *
  * A burst of starts would grow the young generation to 32 MiB, and garbage would fill 8 MiB and more of the old one
  * before V8 collects it. Here the young generation keeps its size, and the old one is collected at a quarter of that.
@@ -80,6 +87,34 @@ export function tuneForKubelet(): void {
     ? ['--invocation-count-for-maglev=12000', '--invocation-count-for-turbofan=90000']
     : ['--interrupt-budget=2000000'];
   for (const flag of [...collecting, ...optimizing, '--no-turbo-inlining']) setFlagsFromString(flag);
+}
+
+const loadCheckMs = 2_000;
+/** The event loop's utilization below which a process is at rest. */
+const restingUtilization = 0.15;
+
+/**
+ * A host's control plane rests most of its life. Lease renewals make hundreds of its functions warm, and V8 would spend the
+ * first hour compiling them, for little gain. So the optimizing compiler runs only while the process is busy; its code stays in use.
+ */
+export function tuneForControlPlane(): void {
+  let before = performance.eventLoopUtilization();
+  let wasBusy = true;
+  setInterval(() => {
+    const isBusy = performance.eventLoopUtilization(before).utilization > restingUtilization;
+    before = performance.eventLoopUtilization();
+    if (isBusy !== wasBusy) setFlagsFromString(isBusy ? '--turbofan' : '--no-turbofan');
+    wasBusy = isBusy;
+  }, loadCheckMs).unref();
+}
+
+/**
+ * The environment of a host's daemons. By default glibc gives each of V8's threads an arena, and once it has freed a large block,
+ * such as a script, each arena keeps twice that size.
+ */
+export function hostEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const malloc = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '1048576', MALLOC_TRIM_THRESHOLD_: '1048576' };
+  return { ...malloc, ...env, [hostVariable]: '1' };
 }
 
 /**

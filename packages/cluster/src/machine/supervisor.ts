@@ -6,6 +6,7 @@ import { closeSync, openSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { type Logger, OperatingError, createLogger, endAll, messageOf, sleep, systemRandomness } from '@flotilla/base';
 import { assembleCluster } from '../assembly/assemble.ts';
+import { hostEnvironment, tuneForKubelet } from '../components/v8-flags.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { runningRecord } from '../assembly/running-record.ts';
 import { type MachineRecord, writeMachineRecord } from '../state/machine-record.ts';
@@ -88,12 +89,19 @@ async function runAtAddress(record: MachineRecord, context: MachineContext & { l
       event.type === 'ready' ? `is ${event.restarts === 0 ? 'ready' : 'back'}` : `${event.how}; restarting it`;
     report(`${processTitle(record, event.name)} ${text}`);
   };
-  const assembly = assembleCluster(spec, { clock, env, logger, randomness: systemRandomness, onEvent });
+  const assembly = assembleCluster(spec, {
+    clock,
+    env: hostEnvironment(env),
+    logger,
+    randomness: systemRandomness,
+    onEvent,
+  });
   const over = new AbortController();
   try {
     publish();
     const serving = assembly.ready().then(() => {
       ready = true;
+      tuneForKubelet();
       publish();
       if (record.role === 'server')
         replaceFile(state.etcdctl, etcdctlEnvironment(running.brainEndpoints.slice(0, 1), running.storeCredential));

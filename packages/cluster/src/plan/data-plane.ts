@@ -79,7 +79,8 @@ export function planIngress(input: PlanInput): readonly Planned<OptionsOf<typeof
     'publish-service': `${ingressService.namespace}/${ingressService.name}`,
     'probe-nodes': true,
   };
-  return host && server ? [{ ...apiClient, options }] : [];
+  // It shares the proxy's probes.
+  return host && server ? [{ ...apiClient, waitsFor: [...apiClient.waitsFor, 'proxy'], options }] : [];
 }
 
 export function planNodeObjects({ spec, machine }: PlanInput): readonly Planned<NodeObjectsOptions>[] {

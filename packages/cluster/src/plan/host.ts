@@ -21,6 +21,7 @@ export function planLoopbackBalancer(input: PlanInput): readonly Planned<Loopbac
     port: host.apiPort,
     stateDirectory: input.state.root,
     own: ownApiServer(input.machine),
+    probePeriodMs: (input.spec.timings.monitorGraceSeconds * 1000) / 4,
   };
   return [{ waitsFor: ['certificates'], options }];
 }

@@ -3,7 +3,7 @@
  * that it uses. When a probe fails and another server is ready, it ends the connections to the first: a machine that
  * lost power sends no reset, and the clients' watches would hang for minutes.
  */
-import { type Logger, createTaskGroup, endAll, sleep, systemRandomness } from '@flotilla/base';
+import { type Logger, createTaskGroup, endAll, sleep, systemRandomness, untilSharedMoment } from '@flotilla/base';
 import { type Forwarder, startForwarder } from '@flotilla/network';
 import { loopback } from '../../spec.ts';
 import { readApiServers, splitHostPort } from '../../state/api-servers.ts';
@@ -16,13 +16,15 @@ export interface LoopbackBalancerOptions {
   readonly stateDirectory: string;
   /** `host:port` of this machine's API server, if it has one. */
   readonly own: string | undefined;
+  /** While the servers in use are ready. With the period of the node's Lease, each renewal has a probe beside it. */
+  readonly probePeriodMs: number;
 }
 
-const probePeriodMs = 1_000;
+const retryMs = 1_000;
 const probeTimeoutMs = 1_500;
 
 export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
-  async start({ port, stateDirectory, own }, context) {
+  async start({ port, stateDirectory, own, probePeriodMs }, context) {
     const [logger, clock] = [context.logger(), context.clock];
     const state = stateDirectoryAt(stateDirectory);
     const probe = openApiProbe(state, probeTimeoutMs);
@@ -38,8 +40,9 @@ export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
     const group = createTaskGroup();
     group.run('API server probes', async (signal) => {
       while (!signal.aborted) {
-        current = await probeRound(current, probing);
-        await sleep(clock, probePeriodMs, signal);
+        const { next, allReady } = await probeRound(current, probing);
+        current = next;
+        await sleep(clock, allReady ? untilSharedMoment(clock, probePeriodMs) : retryMs, signal);
       }
     });
     const close = () => endAll([() => forwarder.close(), () => probe.close(), () => group.close()]);
@@ -55,19 +58,25 @@ interface Probing {
   readonly logger: Logger;
 }
 
-/** Leaves the servers that are not ready, if another one is. @returns the server for new connections */
-async function probeRound(current: string | undefined, probing: Probing): Promise<string | undefined> {
+interface Round {
+  /** The server for new connections. */
+  readonly next: string | undefined;
+  readonly allReady: boolean;
+}
+
+/** Leaves the servers that are not ready, if another one is. */
+async function probeRound(current: string | undefined, probing: Probing): Promise<Round> {
   const { forwarder, servers, own, probe, logger } = probing;
   const used = [...new Set([own, current, ...forwarder.backendsInUse()])].filter((server) => server !== undefined);
   const results = await Promise.all(used.map(probe.isReady));
   const failed = used.filter((_, i) => !results[i]);
   const others = (): readonly string[] => servers().filter((server) => !used.includes(server));
   const next = used.find((_, i) => results[i]) ?? (await probe.firstReady(others()));
-  if (next === undefined) return current;
+  if (next === undefined) return { next: current, allReady: false };
   if (next !== current) logger.info('switched to another API server', { from: current, to: next });
   // Clients reconnect in a later turn, when the caller has made `next` the current server.
   for (const server of failed) forwarder.disconnect(server);
-  return next;
+  return { next, allReady: failed.length === 0 };
 }
 
 /** Workers spread over the servers. */

@@ -2,7 +2,8 @@
 import type { Member, MemberStatus } from '@flotilla/etcd-client';
 import type { StoreTlsFiles } from '../../spec.ts';
 import { type Component, provided } from '../component.ts';
-import { type StoreAdmin, memberStatuses } from './membership/members.ts';
+import { type MemberStatuses, openMemberStatuses } from './membership/member-statuses.ts';
+import type { StoreAdmin } from './membership/members.ts';
 import { periodically } from './periodically.ts';
 import { type MemberReport, publish } from './reports.ts';
 
@@ -15,24 +16,34 @@ const periodMs = 10_000;
 const keepsUpEntries = 100;
 
 export const storeReport: Component<StoreReportOptions> = {
-  start({ tls }, context) {
+  async start({ tls }, context) {
     const { api, etcd } = provided(context.shared.admin, "the administrator's client");
     const [logger, clock] = [context.logger(), context.clock];
-    return periodically(
+    const asking = openMemberStatuses(tls);
+    const running = await periodically(
       { task: "publish the store's status", periodMs, firstMs: 1_000, clock, logger },
       async (signal) => {
         const { header, leader } = await etcd.maintenance.status(etcd.endpoints[0], { signal });
-        if (leader !== header.memberId) return;
-        await publish(api, 'members', JSON.stringify(await observeMembers({ etcd, tls, clock, signal })), signal);
+        if (leader !== header.memberId) return asking.close();
+        await publish(api, 'members', JSON.stringify(await reportsOf({ etcd, signal }, asking)), signal);
       },
     );
+    return { stopped: running.stopped, close: () => running.close().finally(() => asking.close()) };
   },
 };
 
 /** Asks each member. It needs no quorum. */
-export async function observeMembers(store: StoreAdmin): Promise<readonly MemberReport[]> {
-  const members = await store.etcd.cluster.memberList({ signal: store.signal, timeoutMs: 3_000 });
-  const statuses = await memberStatuses(store, members);
+export function observeMembers(store: StoreAdmin): Promise<readonly MemberReport[]> {
+  const asking = openMemberStatuses(store.tls);
+  return reportsOf(store, asking).finally(() => asking.close());
+}
+
+async function reportsOf(
+  { etcd, signal }: Pick<StoreAdmin, 'etcd' | 'signal'>,
+  asking: MemberStatuses,
+): Promise<readonly MemberReport[]> {
+  const members = await etcd.cluster.memberList({ signal, timeoutMs: 3_000 });
+  const statuses = await asking.ask(members, signal);
   const furthest = Math.max(...statuses.map((status) => status?.raftAppliedIndex ?? 0));
   return members
     .map((member, i) => reportOf(member, statuses[i], furthest))

@@ -8,12 +8,12 @@ const table = { ...ingressOptions, ...clientFlags } as const satisfies OptionTab
 
 export const ingress: Daemon<typeof table> = {
   flags: table,
-  start(flags, { logger, clock }) {
+  start(flags, { logger, clock, shared }) {
     const log = logger(logLevelOf(flags['log-level']));
     const { kubeconfig, address } = flags;
     const clientOptions = { kubeconfig, transport: flags['api-transport'], fieldManager: 'ingress-controller' };
     return startWithClient(clientOptions, (client) =>
-      withSuspects({ isEnabled: flags['probe-nodes'], client, clock, logger: log }, (suspects) =>
+      withSuspects({ isEnabled: flags['probe-nodes'], client, shared, clock, logger: log }, (suspects) =>
         startIngress({
           client,
           address,

@@ -11,9 +11,11 @@ const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const s
 
 export const proxy: Daemon<typeof table> = {
   flags: table,
-  start(flags, { logger, clock }) {
+  start(flags, { logger, clock, shared }) {
     const log = logger(logLevelOf(flags['log-level']));
     const { metrics, serve } = monitoringOf(flags, metricsPorts.proxy);
+    const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
+    const probing = { isEnabled: flags['probe-nodes'], nodeName, shared, clock, logger: log };
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],
@@ -21,9 +23,9 @@ export const proxy: Daemon<typeof table> = {
       metrics,
     };
     return startWithClient(clientOptions, (client) =>
-      withSuspects({ isEnabled: flags['probe-nodes'], client, clock, logger: log }, async (suspects) => {
+      withSuspects({ ...probing, client }, async (suspects) => {
         const running = await startProxy({
-          nodeName: flags['hostname-override'] ?? hostname().toLowerCase(),
+          nodeName,
           client,
           mode: proxyModeOf(flags['proxy-mode']) ?? 'auto',
           nodePortAddresses: flags['nodeport-addresses'],

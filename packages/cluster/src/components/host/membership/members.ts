@@ -3,9 +3,9 @@
  * only when its join is complete: a join that fails never costs a quorum. One lock in the store serializes all changes.
  */
 import { type Clock, OperatingError, codeOf, sleep } from '@flotilla/base';
-import { type EtcdClient, type Member, type MemberStatus, prefixRange } from '@flotilla/etcd-client';
-import { openStoreClient } from '../../admin.ts';
+import { type EtcdClient, type Member, prefixRange } from '@flotilla/etcd-client';
 import type { StoreTlsFiles } from '../../../spec.ts';
+import { openMemberStatuses } from './member-statuses.ts';
 import { promotionsDue, removalProblem, votersOf } from './voters.ts';
 
 export interface StoreAdmin {
@@ -152,22 +152,7 @@ async function candidatesAmong({ etcd, signal }: StoreAdmin, members: readonly M
 
 /** The members that answer and know a leader. */
 async function answeringAmong(store: StoreAdmin, members: readonly Member[]): Promise<readonly Member[]> {
-  const statuses = await memberStatuses(store, members);
+  const asking = openMemberStatuses(store.tls);
+  const statuses = await asking.ask(members, store.signal).finally(() => asking.close());
   return members.filter((_, i) => (statuses[i]?.leader ?? 0n) !== 0n);
-}
-
-/** Asks each member at its own URL. Undefined for one that does not answer. */
-export async function memberStatuses(
-  { tls, signal }: StoreAdmin,
-  members: readonly Member[],
-): Promise<readonly (MemberStatus | undefined)[]> {
-  const answers = await Promise.allSettled(
-    members.map(async ({ clientUrls: endpoints }) => {
-      const client = openStoreClient({ endpoints, tls });
-      return await client.maintenance
-        .status(undefined, { signal, timeoutMs: answerTimeoutMs })
-        .finally(() => client.close());
-    }),
-  );
-  return answers.map((answer) => (answer.status === 'fulfilled' ? answer.value : undefined));
 }
