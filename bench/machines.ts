@@ -7,6 +7,7 @@ import {
   addressesOf,
   cutLeadersPower,
   killLeadersApiServer,
+  leaderOf,
   pauseLeaderAndWorker,
   podStates,
   restart,
@@ -22,17 +23,19 @@ import {
   membersOf,
   printedJoinString,
   startMachine,
+  stateDirectory,
 } from '#e2e/machines/machines.js';
 import { kubectlOn, podsOn, webObjects } from '#e2e/machines/web-workload.js';
 import { withScope } from '#e2e/support/scope.js';
 import type { Host } from '#hosts/host.js';
 import { type Hosts, hostsMissing, openHosts } from '#hosts/hosts.js';
 import type { Benchmark, Row } from './benchmark.ts';
-import { cpuSecondsOf, memoryOf } from './proc.ts';
+import { memoryOfRunning } from './proc.ts';
 import { Samples } from './samples.ts';
 
 const settleMs = 60_000;
-const measuredMs = 20_000;
+/** A multiple of the periods of all frequent tasks. */
+const measuredMs = 60_000;
 
 /** Takes a sample of a row whose goal is "at most `bound`". */
 type Note = (row: Pick<Row, 'name' | 'unit' | 'published'> & { readonly bound: number }, sample: number) => void;
@@ -67,6 +70,9 @@ export const benchmark: Benchmark = {
 /** The worker joins after the clock has stopped. */
 async function measureStart(hosts: Hosts, note: Note): Promise<MachineCluster> {
   const [a, b, c, w] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c'), hosts.add('w')]);
+  // An empty machine has no code cache, and the hosts share /tmp.
+  const emptyCache = 'mkdir -p -m 700 "$1"; mount -t tmpfs -o mode=700 tmpfs "$1"';
+  await Promise.all([a, b, c, w].map((host) => host.sh(emptyCache, '/tmp/flotilla-code-0')));
   const startMs = performance.now();
   const first = startMachine(a, 'init');
   const workerToken = await printedJoinString(first);
@@ -108,15 +114,14 @@ async function measureRest({ servers, worker }: MachineCluster, scale: number, n
 }
 
 async function cpuPercentOf(host: Host, forMs: number): Promise<number> {
-  const cpuSeconds = (): number => host.pids().reduce((sum, pid) => sum + cpuSecondsOf(pid), 0);
-  const before = { seconds: cpuSeconds(), atMs: performance.now() };
+  const before = { seconds: host.cpuSeconds(), atMs: performance.now() };
   await delay(forMs);
-  return (100_000 * (cpuSeconds() - before.seconds)) / (performance.now() - before.atMs);
+  return (100_000 * (host.cpuSeconds() - before.seconds)) / (performance.now() - before.atMs);
 }
 
 /** The hosts share the pages of Node's binary, which flatters their PSS. A machine of its own has them all once. */
 function memoryOn(host: Host): { readonly pssMiB: number; readonly aloneMiB: number } {
-  const processes = host.pids().map(memoryOf);
+  const processes = host.pids().flatMap((pid) => memoryOfRunning(pid) ?? []);
   const filesMiB = Math.max(...processes.map(({ rssMiB, anonymousMiB }) => rssMiB - anonymousMiB));
   return {
     pssMiB: processes.reduce((sum, { pssMiB }) => sum + pssMiB, 0),
@@ -158,6 +163,7 @@ async function measureFaults(cluster: MachineCluster, note: Note): Promise<void>
   note({ name: `${rolling}: failed requests`, unit: 'times', bound: 0 }, load.failures.length);
 
   await podsOn(api, 'web', names);
+  await leadStore(await leaderOf(cluster));
   const { errorSeconds, movedSeconds } = await cutLeadersPower(cluster);
   note(
     {
@@ -176,5 +182,15 @@ async function measureFaults(cluster: MachineCluster, note: Note): Promise<void>
       published: 'Kubernetes: 350 s; Swarm: 20 s',
     },
     movedSeconds,
+  );
+}
+
+/** A loss of power costs most on the server that leads both the controllers and the store. */
+async function leadStore({ host }: Machine): Promise<void> {
+  await host.sh(
+    `. ${stateDirectory}/etcdctl.env
+    id=$(etcdctl member list | awk -F ', ' -v name="$1" '$3 == name { print $1 }')
+    ETCDCTL_ENDPOINTS=$(etcdctl member list | awk -F ', ' '{ print $5 }' | paste -sd ,) etcdctl move-leader "$id"`,
+    host.name,
   );
 }

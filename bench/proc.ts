@@ -85,11 +85,15 @@ export interface Memory {
 
 /** @throws Error when the process has ended */
 export function memoryOf(pid: number): Memory {
-  const text = readProc(pid, 'smaps_rollup') ?? '';
-  const mebibytes = (name: string): number => {
-    const [, kibibytes] = new RegExp(`^${name}: +(\\d+) kB$`, 'm').exec(text) ?? [];
-    if (kibibytes === undefined) throw new Error(`process ${pid} has ended, or the kernel does not tell its memory`);
-    return Number(kibibytes) / 1024;
-  };
+  const memory = memoryOfRunning(pid);
+  if (!memory) throw new Error(`process ${pid} has ended, or the kernel does not tell its memory`);
+  return memory;
+}
+
+/** Undefined when the process has ended. */
+export function memoryOfRunning(pid: number): Memory | undefined {
+  const text = readProc(pid, 'smaps_rollup');
+  if (!text) return undefined;
+  const mebibytes = (name: string): number => Number(new RegExp(`^${name}: +(\\d+) kB$`, 'm').exec(text)?.[1]) / 1024;
   return { rssMiB: mebibytes('Rss'), pssMiB: mebibytes('Pss'), anonymousMiB: mebibytes('Anonymous') };
 }

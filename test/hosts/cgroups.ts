@@ -48,3 +48,8 @@ export function pidsIn(directory: string): readonly number[] {
   const children = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   return [...own, ...children.flatMap(({ name }) => pidsIn(join(directory, name)))];
 }
+
+/** The CPU time of a cgroup v2 and of those below it. */
+export function cpuSecondsIn(directory: string): number {
+  return Number(/^usage_usec (\d+)$/m.exec(readFileSync(join(directory, 'cpu.stat'), 'latin1'))?.[1]) / 1e6;
+}

@@ -6,7 +6,7 @@ import { assert } from '@flotilla/base';
 import type { ProgramResult } from '@flotilla/base/child-process';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 import { until } from '../e2e/support/until.ts';
-import { inCgroups, makeCgroup, pidsIn } from './cgroups.ts';
+import { cpuSecondsIn, inCgroups, makeCgroup, pidsIn } from './cgroups.ts';
 import { type Commands, type Daemon, childOf, commandsIn, sourceFile } from './commands.ts';
 import { type Heal, segments } from './network.ts';
 
@@ -30,6 +30,8 @@ export interface Host extends Commands {
   path(pathOnHost: string): string;
   /** Its processes, as the test sees them. */
   pids(): readonly number[];
+  /** CPU time of all its processes, also of those that have ended. */
+  cpuSeconds(): number;
   /** Cuts the cable, drops all that was not synced to the disk, and ends all processes. No peer hears a reset. */
   powerOff(): Promise<void>;
   /** Boots with the same disk and address. Starts no program. */
@@ -93,6 +95,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
     flotilla: (...args) => commands.run(['flotilla', ...args]),
     path,
     pids: () => pidsIn(unified()),
+    cpuSeconds: () => cpuSecondsIn(unified()),
     async powerOn() {
       const namespaces = ['--net', '--mount', '--uts', '--ipc', '--cgroup', '--pid', '--fork', '--mount-proc'];
       const enter = () => [...inCgroups(cgroups), ...place.enterOutside];
