@@ -34,6 +34,7 @@ import {
   touchPod,
 } from './storage.ts';
 
+const isFull = sized({ small: false, full: true });
 const skip = whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root');
 
 async function openNode(t: Test): Promise<{ readonly node: CsiNode; readonly bench: KubeletBench }> {
@@ -154,17 +155,6 @@ void t.test('CSI volumes', { skip }, async (t) => {
     await podReaches(node, 'rootless', 'gone');
   });
 
-  await t.test('a call that has timed out is undone', async (t) => {
-    const heal = fail('NodePublishVolume', StatusCode.DEADLINE_EXCEEDED);
-    const before = countOf('NodeUnpublishVolume');
-    await createWorkload(node, 'uncertain', inline);
-    await warned('uncertain', /DEADLINE_EXCEEDED/);
-    await remove('uncertain');
-    await podReaches(node, 'uncertain', 'gone');
-    t.equal(countOf('NodeUnpublishVolume'), before + 1);
-    heal();
-  });
-
   await t.test('a running pod has statistics, and is published again if the driver asks for it', async (t) => {
     await createWorkload(node, 'measured', onDisk);
     await attach(node);
@@ -203,6 +193,19 @@ void t.test('CSI volumes', { skip }, async (t) => {
     t.same(mounts(), []);
   });
 
+  if (!isFull) return;
+
+  await t.test('a call that has timed out is undone', async (t) => {
+    const heal = fail('NodePublishVolume', StatusCode.DEADLINE_EXCEEDED);
+    const before = countOf('NodeUnpublishVolume');
+    await createWorkload(node, 'uncertain', inline);
+    await warned('uncertain', /DEADLINE_EXCEEDED/);
+    await remove('uncertain');
+    await podReaches(node, 'uncertain', 'gone');
+    t.equal(countOf('NodeUnpublishVolume'), before + 1);
+    heal();
+  });
+
   await t.test('a driver leaves the CSINode, and a kubelet that stops its pods leaves no mount', async (t) => {
     await createWorkload(node, 'last', { ...inline, script: 'exec sleep 3600' });
     await podReaches(node, 'last', 'Running');
@@ -218,7 +221,7 @@ void t.test('CSI volumes', { skip }, async (t) => {
   });
 });
 
-if (sized({ small: false, full: true })) {
+if (isFull) {
   void t.test(
     'the real kubelet makes the same calls',
     { skip: hostsMissing() || skipWithout('kubernetes') },
