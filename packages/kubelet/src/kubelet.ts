@@ -221,7 +221,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
 
 function withMetrics(options: KubeletOptions): MeteredOptions {
   const { nodeName, runtime, metrics = new Metrics(), clock = systemClock } = options;
-  const ownMetrics = kubeletMetrics(metrics, { nodeName, runtime: runtime.containers });
+  const ownMetrics = kubeletMetrics(metrics, { nodeName, runtime: runtime.containers, clock });
   return { ...options, metrics, ownMetrics, runtime: withOperationMetrics(runtime, metrics, clock) };
 }
 
@@ -275,7 +275,10 @@ function manageResources(options: MeteredOptions, { pods, csi, events, changed, 
   const record = (event: EventDraft): void =>
     events.record({ apiVersion: 'v1', kind: 'Node', metadata: { name: nodeName, uid: nodeName } }, event);
   const usage = createUsage({ runtime, directory: dataDirectory, volumesOf: csi.statsOf, clock });
-  options.metrics.collect(() => volumeMetrics(pods.list().flatMap((pod) => csi.statsOf(identityOf(pod).uid))));
+  options.metrics.collect(async () => {
+    const ofCsi = pods.list().flatMap((pod) => csi.statsOf(identityOf(pod).uid));
+    return volumeMetrics([...ofCsi, ...(await options.ownMetrics.volumes.localStats())]);
+  });
   const imageGc = images && createImageGc({ runtime: containers, images, limits, record, clock, logger });
   const evictions = createEvictions({
     settings: options.eviction,

@@ -100,7 +100,18 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
     const mountsImages = nodeRuntime.mountsImages === true;
     const volumes = createPodVolumes(
-      { client, configWatches, csi, tokens, directories, fileOwners, mountsImages, node, clock },
+      {
+        client,
+        configWatches,
+        csi,
+        metrics: options.metrics.volumes,
+        tokens,
+        directories,
+        fileOwners,
+        mountsImages,
+        node,
+        clock,
+      },
       wake,
     );
     const resizer = createResizer({ runtime, stats, rejectionOf: admission.admitResize });

@@ -48,10 +48,27 @@ const rights = [
   },
 ];
 
+function localVolume(path: string): readonly object[] {
+  const common = { accessModes: ['ReadWriteOnce'], storageClassName: '' };
+  const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'Exists' }];
+  const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } };
+  const [apiVersion, metadata, size] = ['v1', { name: 'data' }, { storage: '1Mi' }];
+  return [
+    {
+      apiVersion,
+      kind: 'PersistentVolume',
+      metadata,
+      spec: { ...common, capacity: size, local: { path }, nodeAffinity },
+    },
+    { apiVersion, kind: 'PersistentVolumeClaim', metadata, spec: { ...common, resources: { requests: size } } },
+  ];
+}
+
 function job(name: string, script: string): object {
+  const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
   const resources = { requests: { cpu: '10m' }, limits: { cpu: '200m' } };
   const containers = [{ name: 'main', image: 'none', command: ['sh', '-c', script], resources }];
-  const spec = { restartPolicy: 'Never', terminationGracePeriodSeconds: 0, containers };
+  const spec = { restartPolicy: 'Never', terminationGracePeriodSeconds: 0, containers, volumes };
   return { apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec: { template: { spec } } };
 }
 
@@ -66,7 +83,7 @@ export async function startMonitored(t: Teardown, runtime: 'process' | 'sandbox'
     runtime,
     metricsPorts: isSandbox ? { ...metricsPorts, 'dns-1': dns } : metricsPorts,
   });
-  await apply(cluster, ...rights, job('short', 'true'), job('long', 'sleep 3600'));
+  await apply(cluster, ...rights, ...localVolume(cluster.directory), job('short', 'true'), job('long', 'sleep 3600'));
   const { status } = await (await clientOf(cluster)).resource(nodes).get({ name: 'node-1' });
   const node = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '';
   const reach = async (name: string, address: string, port = 0): Promise<string> =>

@@ -1,5 +1,6 @@
 /** Metrics of the kubelet itself (`/metrics`) and of its probes (`/metrics/probes`), under Kubernetes' names. */
 import { type VolumeStats, gitVersion } from '@flotilla/api';
+import type { Clock } from '@flotilla/base';
 import {
   type Metric,
   type Metrics,
@@ -12,6 +13,7 @@ import {
 import type { RuntimeService } from '@flotilla/cri';
 import type { PodIdentity } from '../pod/pod-identity.ts';
 import type { ProbeCount } from '../probe/prober.ts';
+import { createVolumeMetrics } from '../volume/volume-metrics.ts';
 
 export interface PodProbeCount extends ProbeCount {
   readonly pod: PodIdentity;
@@ -20,11 +22,12 @@ export interface PodProbeCount extends ProbeCount {
 export interface KubeletState {
   readonly nodeName: string;
   readonly runtime: RuntimeService;
+  readonly clock: Clock;
 }
 
 export type KubeletMetrics = ReturnType<typeof kubeletMetrics>;
 
-export function kubeletMetrics(metrics: Metrics, { nodeName, runtime }: KubeletState) {
+export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: KubeletState) {
   metrics.collect(() => [
     ...processMetrics(),
     buildInfo(gitVersion),
@@ -33,6 +36,7 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime }: KubeletS
   // A runtime that is down shows in its error counter, which must still be served.
   metrics.collect(() => runningMetrics(runtime).catch(() => []));
   return {
+    volumes: createVolumeMetrics(metrics, clock),
     podSyncs: metrics.histogram({
       name: 'kubelet_pod_worker_duration_seconds',
       help: 'Duration of the sync of one pod in seconds',

@@ -19,6 +19,7 @@ import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodDirectories } from './pod-directories.ts';
 import { projectedFiles, projectionOf } from './projection.ts';
 import type { PodTokens } from './service-account-tokens.ts';
+import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
 
 /** Volume name → host path. */
 export type VolumePaths = ReadonlyMap<string, string>;
@@ -40,6 +41,7 @@ export interface PodVolumesOptions {
   readonly client: ApiClient;
   readonly configWatches: ConfigWatches;
   readonly csi: NodeCsi;
+  readonly metrics: Pick<VolumeMetrics, 'mount'>;
   readonly tokens: PodTokens;
   readonly directories: PodDirectories;
   /** Undefined if all containers run as one user. */
@@ -129,13 +131,12 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     return path;
   };
 
-  const prepareVolume = async (pod: Pod, volume: Volume, signal: AbortSignal): Promise<string> => {
+  const prepareVolume = async (pod: Pod, { volume, bound }: ResolvedVolume, signal: AbortSignal): Promise<string> => {
     const { name, emptyDir, hostPath } = volume;
     const { uid } = identityOf(pod);
     const projection = projectionOf(volume);
     if (projection) return writeFiles(pod, { name, projection }, signal);
     if (hostPath) return prepareHostPath(hostPath);
-    const bound = await readClaim({ client, pod, volume, signal });
     if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
     const { fsGroup: group, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
     /** Once only: a container that starts later finds the modes that the others have set. */
@@ -153,6 +154,11 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     if (emptyDir) return shared(prepareEmptyDir(emptyDir, { directories, uid, name }), { unlessGiven: true });
     const kind = Object.keys(volume).find((key) => key !== 'name') ?? 'unknown';
     throw new OperatingError('VOLUME_UNSUPPORTED', `${kind} volumes are not supported`);
+  };
+
+  const mount = async (pod: Pod, volume: Volume, signal: AbortSignal): Promise<string> => {
+    const resolved = { volume, bound: await readClaim({ client, pod, volume, signal }) };
+    return options.metrics.mount(identityOf(pod).uid, resolved, () => prepareVolume(pod, resolved, signal));
   };
 
   const named = async (name: string, signal: AbortSignal, path: Promise<string>): Promise<string> => {
@@ -174,7 +180,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
         const { name } = volume;
         // The runtime mounts an image when it creates a container.
         if (volume.image && mountsImages) continue;
-        paths.set(name, await named(name, signal, prepareVolume(pod, volume, signal)));
+        paths.set(name, await named(name, signal, mount(pod, volume, signal)));
       }
       isWaiting = false;
       written = pod;

@@ -306,6 +306,7 @@ export class PodWorker {
     // The files that caused the disk pressure must not stay on the node.
     if (failure?.reason === 'Evicted' && (await this.#unmountVolumes())) await cleanup.removePod(this.#pod);
     this.#state = { name: 'terminated' };
+    this.#options.metrics.volumes.forget(this.identity.uid);
     this.#resolveTerminated();
   }
 
