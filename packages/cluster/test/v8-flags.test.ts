@@ -85,6 +85,7 @@ t.test('a control plane that has rested optimizes its code again under load', as
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
       await setImmediate();
     }`;
-  const { stderr } = await run(process.execPath, ['--allow-natives-syntax', '--input-type=module', '-e', restThenWork]);
-  t.equal(stderr, '', 'V8 knows each flag');
+  const args = ['--allow-natives-syntax', '--input-type=module', '-e', restThenWork];
+  const results = await Promise.all([process.execPath, node].filter(Boolean).map((one) => run(one, args)));
+  for (const { stderr } of results) t.equal(stderr, '', 'V8 knows each flag');
 });

@@ -98,6 +98,8 @@ const restingUtilization = 0.15;
  * first hour compiling them, for little gain. So the optimizing compiler runs only while the process is busy; its code stays in use.
  */
 export function tuneForControlPlane(): void {
+  // Later versions have Maglev, whose code is never optimized further if it was made while TurboFan was off.
+  if (countsRuns) return;
   let before = performance.eventLoopUtilization();
   let wasBusy = true;
   setInterval(() => {
