@@ -78,12 +78,31 @@ export function mountNamespacePeers(): (pid: number) => readonly number[] {
   };
 }
 
+/** A process whose main thread has exited has no namespaces, but its other threads do. */
 function mountNamespaceOf(pid: number): string | undefined {
+  const read = (id: number): string | undefined => {
+    try {
+      return readlinkSync(`/proc/${id}/ns/mnt`);
+    } catch {
+      // The thread is gone, or belongs to somebody else.
+      return undefined;
+    }
+  };
+  return read(pid) ?? (readStat(pid)?.state === 'Z' ? threadsOf(pid).map(read).find(Boolean) : undefined);
+}
+
+/** The thread ids of a process, the main thread's first. /proc has a hidden directory for each. Empty if it is gone. */
+export function threadsOf(pid: number): readonly number[] {
   try {
-    return readlinkSync(`/proc/${pid}/ns/mnt`);
+    return [
+      pid,
+      ...readdirSync(`/proc/${pid}/task`)
+        .map(Number)
+        .filter((id) => id !== pid),
+    ];
   } catch {
-    // The process is gone, or belongs to somebody else.
-    return undefined;
+    // The process has exited.
+    return [];
   }
 }
 

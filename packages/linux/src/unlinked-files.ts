@@ -1,7 +1,10 @@
 /** Files that have no name but still take space, because a process has them open or mapped. `du` cannot find them. */
 import { open, readFile, readdir, readlink, stat, statfs } from 'node:fs/promises';
 import { codeOf } from '@flotilla/base';
+import { readScript, runProgram } from '@flotilla/base/child-process';
 import { type MachineMount, parseMounts } from './machine-mounts.ts';
+import { threadsOf } from './process-table.ts';
+import { toolEnvironment } from './tools.ts';
 
 export interface UnlinkedFile {
   /** Device and inode. */
@@ -22,7 +25,7 @@ export const O_PATH = 0o10_000_000;
 /** Each file is listed once. Only root finds those that are mapped but no longer open. */
 export async function unlinkedFilesOf(pids: readonly number[]): Promise<readonly UnlinkedFile[]> {
   const files = new Map<string, UnlinkedFile>();
-  for (const pid of pids) {
+  for (const pid of await descriptorHolders(pids)) {
     for (const link of await linksOf(pid)) {
       const found = await ifPossible(stat(link));
       if (found?.isFile() !== true || found.nlink > 0) continue;
@@ -33,6 +36,21 @@ export async function unlinkedFilesOf(pids: readonly number[]): Promise<readonly
     }
   }
   return [...files.values()];
+}
+
+const compareTables = readScript(new URL('./descriptor-tables.pl', import.meta.url));
+const kcmp: Partial<Record<NodeJS.Architecture, number>> = { x64: 312, arm64: 272 };
+
+/**
+ * The processes, and their threads that have a descriptor table of their own. Reading the shared one again for each of a
+ * JVM's threads would be slow, so that is done only where they can't be compared.
+ */
+async function descriptorHolders(pids: readonly number[]): Promise<ReadonlySet<number>> {
+  const threads = pids.flatMap(threadsOf);
+  if (threads.every((id) => pids.includes(id))) return new Set(pids);
+  const argv = ['perl', '-e', compareTables, '--', String(kcmp[process.arch] ?? -1), ...threads.map(String)];
+  const compared = await ifPossible(runProgram(argv, { env: toolEnvironment() }));
+  return new Set([...pids, ...(compared?.code === 0 ? (compared.stdout.match(/\d+/g) ?? []).map(Number) : threads)]);
 }
 
 async function linksOf(pid: number): Promise<readonly string[]> {
