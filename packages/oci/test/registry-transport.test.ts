@@ -9,7 +9,8 @@ import t, { type Test } from 'tap';
 import { type Clock, systemClock } from '@flotilla/base';
 import { openImageLibrary, readRegistrySettings } from '@flotilla/oci';
 import { testCertificates } from './support/certificates.ts';
-import { temporaryDirectory } from './support/image-bench.ts';
+import { tarOf, temporaryDirectory } from './support/image-bench.ts';
+import { serveImage } from './support/memory-registry.ts';
 
 /** Returns `host:port`. */
 async function listen(t: Test, server: Server, host = '127.0.0.1'): Promise<string> {
@@ -27,7 +28,7 @@ interface Attempt {
   readonly clock?: Clock;
 }
 
-/** None of these registries has an image. Resolves to the error's message. */
+/** Resolves to the image's id, or to the error's message. */
 async function pull(t: Test, host: string, attempt: Attempt = {}): Promise<string> {
   const { env = {}, settings = {}, allowsLocalhost = true, clock = systemClock } = attempt;
   const directory = temporaryDirectory(t);
@@ -110,4 +111,29 @@ t.test("no name, redirect or token realm leads to the machine's loopback, unless
   t.equal(connections, 0);
   t.match(await pull(t, `localhost:${port}`), /not found/);
   t.match(await pull(t, victim, { allowsLocalhost: false, settings: plainHttp(victim) }), /not found/);
+});
+
+t.test('a foreign layer is fetched from its URLs, which are held to the same rule', async (t) => {
+  const tar = await tarOf([{ name: 'greeting', text: 'hello' }]);
+  let requests = 0;
+  const server = createServer(({ url }, response) => {
+    requests += 1;
+    response.writeHead(url === '/gone' ? 404 : 200).end(url === '/forged' ? Buffer.alloc(tar.length) : tar);
+  });
+  const origin = `http://${await listen(t, server)}`;
+  const serve = (paths: readonly string[], host?: string) =>
+    serveImage(t, [{ tar, urls: paths.map((path) => origin + path) }], host);
+  const remote = await serve(['/layer'], '127.0.0.2');
+  t.match(
+    await pull(t, remote, { settings: plainHttp(remote) }),
+    /foreign layer: .* is a loopback or link-local address/,
+  );
+  t.equal(requests, 0);
+  t.match(await pull(t, await serve(['/gone', '/layer'])), /^sha256:/);
+  t.match(await pull(t, await serve(['/forged'])), /a blob of the image is corrupt/);
+});
+
+t.test('a schema 1 manifest is refused with a remedy', async (t) => {
+  const server = createServer((_request, response) => response.end('{"schemaVersion":1,"fsLayers":[]}'));
+  t.match(await pull(t, await listen(t, server)), /schema 1 manifests are not supported.*skopeo copy/);
 });

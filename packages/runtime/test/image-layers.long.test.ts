@@ -8,6 +8,7 @@ import {
   readFileSync,
   readdirSync,
   rmSync,
+  statfsSync,
   symlinkSync,
   truncateSync,
   writeFileSync,
@@ -16,9 +17,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { systemClock } from '@flotilla/base';
+import { sized } from '@flotilla/base/test/support/test-run';
 import type { NodeRuntime } from '@flotilla/cri';
 import { openImageLibrary } from '@flotilla/oci';
 import { busyboxEntries, tarOf, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { serveImage } from '@flotilla/oci/test/support/memory-registry';
 import { startContainerd, withContainerd } from './support/containerd-bench.ts';
 import { oddImages } from './support/odd-images.ts';
 import { containerConfig, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
@@ -121,9 +124,74 @@ await t.test("a hostile image does not exhaust the kubelet's memory", { skip: wh
   ]);
   await load(sandbox.directory, archive);
   const run = await openPod(sandbox.node, sandbox.logDirectory);
-  await t.rejects(run('deep:1', 'true'), { message: /too many files, or their paths are too long/ });
+  await t.rejects(run('deep:1', 'true'), { message: /too many directories and symlinks, or their paths are too long/ });
   t.same(await run('accounts:1', 'true'), ['end']);
   t.ok(process.resourceUsage().maxRSS < 1 << 20, 'less than 1 GiB');
+});
+
+/** A layer of empty files, a thousand in a directory. `tarOf` would take minutes for a million. */
+async function manyFiles(count: number): Promise<Buffer> {
+  const header = (await tarOf([{ name: 'many/000/000' }])).subarray(0, 512);
+  const checksum = Number.parseInt(header.toString('latin1', 148, 154), 8);
+  const layer = Buffer.alloc(512 * count, header);
+  for (let index = 0; index < count; index += 1) {
+    const digits = String(index).padStart(6, '0');
+    layer.write(`many/${digits.slice(0, 3)}/${digits.slice(3)}`, 512 * index);
+    const sum = digits.split('').reduce((total, digit) => total + Number(digit), checksum);
+    layer.write(sum.toString(8).padStart(6, '0'), 512 * index + 148);
+  }
+  return layer;
+}
+
+await t.test('an image may have any number of files', { skip: whereAllowed.skip }, async (t) => {
+  const count = sized({ small: 2000, full: 1_000_000 });
+  const sandbox = await openSandboxBench();
+  t.teardown(() => sandbox.close());
+  const tars = [
+    await tarOf(busyboxEntries()),
+    await manyFiles(count),
+    await tarOf([{ name: 'many/001/.wh..wh..opq' }]),
+  ];
+  const image = `${await serveImage(
+    t,
+    tars.map((tar) => ({ tar, gzip: true })),
+  )}/many:1`;
+  await sandbox.node.images?.pullImage({ image: { image } });
+  const run = await openPod(sandbox.node, sandbox.logDirectory);
+  t.same(await run(image, `ls /many/001; ls /many | busybox wc -l; ls /many/000/999`), [
+    String(count / 1000),
+    '/many/000/999',
+    'end',
+  ]);
+});
+
+await t.test('no pull fills the disk, and one that would leaves nothing behind', asRoot, async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-full-'));
+  const disk = join(directory, 'images');
+  mkdirSync(disk);
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=16m,nr_inodes=8000', 'tmpfs', disk]);
+  const sandbox = await openSandboxBench({ directory });
+  t.teardown(async () => {
+    execFileSync('umount', ['--lazy', disk]);
+    await sandbox.close();
+    rmSync(directory, { recursive: true, force: true });
+  });
+  const zeros = (name: string, mebibytes: number) => tarOf([{ name, text: Buffer.alloc(mebibytes << 20) }]);
+  const bombs = {
+    'large layers': [{ tar: await zeros('a', 9) }, { tar: await zeros('b', 9) }],
+    'a small layer that unpacks to much': [{ tar: await zeros('a', 20), gzip: true as const }],
+    'many files': [{ tar: await manyFiles(9000), gzip: true as const }],
+  };
+  for (const [name, layers] of Object.entries(bombs)) {
+    const image = { image: `${await serveImage(t, layers)}/bomb:1` };
+    await t.rejects(
+      async () => sandbox.node.images?.pullImage({ image }),
+      { message: /no space left for the image/ },
+      name,
+    );
+    const { blocks, bfree } = statfsSync(disk);
+    t.ok(blocks - bfree < 10, 'the space is free again');
+  }
 });
 
 /** EXT4_IOC_SHUTDOWN. With 1 the journal is committed and no data is flushed, which leaves unsynced files empty. */

@@ -10,6 +10,8 @@ export interface Descriptor {
   readonly digest: string;
   /** Bytes. */
   readonly size: number;
+  /** Other places that have a foreign layer. Default: none. */
+  readonly urls?: readonly string[];
   readonly platform?: Platform | undefined;
   readonly annotations: Readonly<Record<string, unknown>>;
 }
@@ -54,7 +56,12 @@ export function digestOf(bytes: Uint8Array): string {
 export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
   const document = parseDocument(bytes, 'manifest');
   if (Array.isArray(document['manifests'])) return { manifests: document['manifests'].map(descriptorOf) };
-  const { config, layers } = document;
+  const { schemaVersion, config, layers } = document;
+  if (schemaVersion === 1) {
+    throw unusable(
+      'Docker schema 1 manifests are not supported, as in containerd 2; convert it with `skopeo copy --format v2s2`',
+    );
+  }
   if (!Array.isArray(layers) || config === undefined) {
     throw unusable('its manifest is neither OCI nor Docker v2 schema 2');
   }
@@ -101,7 +108,7 @@ export function unusable(why: string, cause?: unknown): OperatingError {
 
 function descriptorOf(value: unknown): Descriptor {
   if (!isRecord(value)) throw unusable('a descriptor in its manifest is not an object');
-  const { mediaType = '', digest, size, platform, annotations } = value;
+  const { mediaType = '', digest, size, urls, platform, annotations } = value;
   const isDigest = typeof digest === 'string' && /^sha256:[0-9a-f]{64}$/.test(digest);
   if (typeof mediaType !== 'string' || !isDigest || !Number.isSafeInteger(size) || Number(size) < 0) {
     throw unusable('a descriptor in its manifest lacks a media type, a sha256 digest or a size');
@@ -110,9 +117,14 @@ function descriptorOf(value: unknown): Descriptor {
     mediaType,
     digest,
     size: Number(size),
+    ...(Array.isArray(urls) && { urls: urls.filter(isHttpUrl) }),
     platform: platformOf(platform),
     annotations: isRecord(annotations) ? annotations : {},
   };
+}
+
+function isHttpUrl(url: unknown): url is string {
+  return typeof url === 'string' && /^https?:/.test(url) && URL.canParse(url);
 }
 
 function platformOf(value: unknown): Platform | undefined {

@@ -3,9 +3,12 @@
  * them: `..` and the layer's own symlinks stay inside the layer. In a layer, `.wh.NAME` is a whiteout that deletes NAME
  * from the lower layers, and `.wh..wh..opq` makes its directory opaque; overlayfs expects a character device 0,0 for
  * each whiteout. Paths are latin1 strings (`tar.ts`) without a leading or trailing slash.
+ *
+ * Directories, symlinks and whiteouts are kept in memory, up to a limit. Files are listed on disk, and have none.
  */
 import { posix } from 'node:path';
 import { unusable } from '../format/manifest.ts';
+import type { PathList } from './path-list.ts';
 import {
   type FileMetadata,
   type TarEntry,
@@ -19,31 +22,41 @@ import {
 
 /** The index of a layer, which the layers above it need. */
 export interface LayerEntries {
-  readonly directories: Map<string, FileMetadata>;
-  readonly files: string[];
-  /** Whiteouts: paths deleted from the lower layers. */
-  readonly removed: string[];
-  /** Directories that hide all content of the lower layers. */
-  readonly opaque: string[];
+  readonly directories: ReadonlyMap<string, FileMetadata>;
+  /** All entries that are not directories. */
+  readonly files: AsyncIterable<string>;
 }
+
+/** Path of a directory or symlink → position in the layer of the last entry that replaces it. `tar` fails at those. */
+export type Replacements = ReadonlyMap<string, number>;
 
 export interface TranslationOptions {
   /** The layers under this one, the nearest first. */
   readonly below: readonly LayerEntries[];
+  /** Gets the layer's `files`. */
+  readonly files: PathList;
   /** Only the machine's root may create devices. Others leave them out, as containerd does. */
   readonly keepsDevices: boolean;
-  /** Entries to leave out, by their position in the layer. */
-  readonly skipped: ReadonlySet<number>;
+  /** From an earlier pass. What is replaced is left out, with its content. */
+  readonly skipped: Replacements;
 }
 
-export interface LayerTranslation {
+/** The other members are complete when the archive has ended. */
+export interface LayerTranslation extends Pick<LayerEntries, 'directories'> {
   /** Throws OperatingError `IMAGE_PULL_FAILED`. */
   readonly archive: AsyncIterable<Buffer>;
-  /** Complete when the archive has ended, as is `whiteouts`. */
-  readonly entries: LayerEntries;
   readonly whiteouts: readonly string[];
-  /** Positions of the directories, with their content, and symlinks that later entries replace. `tar` fails at those. */
-  replaced(): ReadonlySet<number>;
+  readonly replacements: Replacements;
+}
+
+interface Layer extends LayerEntries {
+  readonly directories: Map<string, FileMetadata>;
+  /** All directories, with the implicit ones, which have no tar entry. */
+  readonly tree: Set<string>;
+  /** Whiteouts: paths deleted from the lower layers. */
+  readonly removed: string[];
+  /** Directories that hide all content of the lower layers. */
+  readonly opaque: Set<string>;
 }
 
 const whiteout = '.wh.';
@@ -52,8 +65,10 @@ const newDirectory: FileMetadata = { mode: 0o755, uid: 0, gid: 0, mtime: 0 };
 /** As in Linux. */
 export const maxSymlinks = 40;
 const pathMaxBytes = 4096;
-/** The index of an image's layers is in the kubelet's memory. This is enough for about 700,000 files. */
+/** Enough for about 700,000 paths. */
 const indexMaxBytes = 128 << 20;
+/** The time for a path grows with the square of its depth, so a file that lies deeper counts against the limit too. */
+const freeDepth = 64;
 
 /** Counts a path against the limit of the index. @throws OperatingError `IMAGE_PULL_FAILED` */
 type CountPath = (path: string) => void;
@@ -61,70 +76,78 @@ type CountPath = (path: string) => void;
 function pathCounter(below: readonly LayerEntries[]): CountPath {
   let bytes = 0;
   const count: CountPath = (path) => {
-    // The time for a path's ancestors grows with its depth.
-    bytes += (64 + path.length) * Math.ceil(path.split('/').length / 16);
-    if (bytes > indexMaxBytes) throw unusable('it has too many files, or their paths are too long');
+    bytes += (64 + path.length) * Math.ceil(depthOf(path) / 16);
+    if (bytes > indexMaxBytes) throw unusable('it has too many directories and symlinks, or their paths are too long');
   };
-  for (const layer of below) for (const path of [...pathsOf(layer), ...layer.removed, ...layer.opaque]) count(path);
+  for (const layer of below) for (const path of layer.directories.keys()) count(path);
   return count;
 }
 
 export function translateLayer(
   tar: AsyncIterable<TarEntry>,
-  { below, keepsDevices, skipped }: TranslationOptions,
+  { below, files, keepsDevices, skipped }: TranslationOptions,
 ): LayerTranslation {
-  const entries: LayerEntries = { directories: new Map(), files: [], removed: [], opaque: [] };
+  const layer: Layer = { directories: new Map(), files, tree: new Set(['']), removed: [], opaque: new Set() };
   const whiteouts: string[] = [];
   const symlinks = new Map<string, string>();
   const skippedDevices = new Set<string>();
-  const listing: Listed[] = [];
+  const replacements = new Map<string, number>();
   const count = pathCounter(below);
-  const parents = new Set(['']);
 
-  /** An entry implies its parent directories, which take memory too. */
-  const countEntry = ({ path, link }: TarEntry): void => {
-    count(path + link);
-    for (let at = parentOf(path); !parents.has(at); at = parentOf(at)) {
+  const addToTree = (directory: string): void => {
+    for (let at = directory; !layer.tree.has(at); at = parentOf(at)) {
       count(at);
-      parents.add(at);
+      layer.tree.add(at);
     }
+  };
+
+  const addWhiteout = (parent: string, name: string): void => {
+    if (name === opaqueMarker) layer.opaque.add(parent);
+    // Other names that begin with `.wh..wh.` are private to the programs that build layers.
+    else if (!/^\.wh\.(?:\.wh\.|\.{0,2}$)/.test(name))
+      layer.removed.push(posix.join(parent, name.slice(whiteout.length)));
   };
 
   /** Adds an entry to the index. Returns false if it is not unpacked. */
   const add = (entry: TarEntry): boolean => {
     const { type, path, link } = entry;
     const [name, parent] = [posix.basename(path), parentOf(path)];
-    if (name.startsWith(whiteout)) {
-      if (name === opaqueMarker) entries.opaque.push(parent);
-      // Other names that begin with `.wh..wh.` are private to the programs that build layers.
-      else if (!/^\.wh\.(?:\.wh\.|\.{0,2}$)/.test(name))
-        entries.removed.push(posix.join(parent, name.slice(whiteout.length)));
-      return false;
-    }
+    addToTree(parent);
     const isDevice = type === tarTypes.character || type === tarTypes.block;
-    if ((isDevice && !keepsDevices) || (type === tarTypes.hardLink && skippedDevices.has(link))) {
-      skippedDevices.add(path);
-      return false;
+    const isSkippedDevice = (isDevice && !keepsDevices) || (type === tarTypes.hardLink && skippedDevices.has(link));
+    if (name.startsWith(whiteout)) addWhiteout(parent, name);
+    else if (isSkippedDevice) skippedDevices.add(path);
+    else if (type === tarTypes.directory) {
+      addToTree(path);
+      layer.directories.set(path, metadataOf(entry));
+      return true;
+    } else if (path !== '') {
+      files.add(path);
+      return true;
     }
-    if (type === tarTypes.directory) entries.directories.set(path, metadataOf(entry));
-    else if (path !== '') entries.files.push(path);
-    return type === tarTypes.directory || path !== '';
+    count(path);
+    return false;
   };
 
+  const isSkipped = (path: string, position: number): boolean =>
+    skipped.size > 0 && [path, ...ancestorsOf(path)].some((one) => position < (skipped.get(one) ?? 0));
+
   async function* archive(): AsyncGenerator<Buffer> {
+    let position = 0;
     for await (const given of tar) {
-      const link = given.type === tarTypes.hardLink ? resolvePath(given.link, symlinks, count) : given.link;
-      const entry = { ...given, path: resolvePath(given.path, symlinks, count), link };
-      countEntry(entry);
-      const isUnpacked = !skipped.has(listing.length) && add(entry);
-      listing.push({ type: entry.type, path: entry.path });
-      if (entry.type === tarTypes.symlink) symlinks.set(entry.path, link);
-      else symlinks.delete(entry.path);
-      if (isUnpacked) yield formatHeader({ ...entry, path: entry.path || '.' });
-      for await (const chunk of entry.content) if (isUnpacked) yield chunk;
-      if (isUnpacked) yield padding(entry.size);
+      const { type } = given;
+      const link = type === tarTypes.hardLink ? resolvePath(given.link, symlinks, count) : given.link;
+      const path = resolvePath(given.path, symlinks, count);
+      if (type === tarTypes.symlink || depthOf(path) > freeDepth) count(path + link);
+      if (symlinks.delete(path) || (type !== tarTypes.directory && layer.tree.has(path)))
+        replacements.set(path, position);
+      if (type === tarTypes.symlink) symlinks.set(path, link);
+      const isUnpacked = !isSkipped(path, position++) && add({ ...given, path, link });
+      if (isUnpacked) yield formatHeader({ ...given, path: path || '.', link });
+      for await (const chunk of given.content) if (isUnpacked) yield chunk;
+      if (isUnpacked) yield padding(given.size);
     }
-    const additions = additionsTo(entries, below);
+    const additions = await additionsTo(layer, below, count);
     for (const path of additions.whiteouts) {
       whiteouts.push(path);
       yield formatHeader(newHeader(tarTypes.character, path, { ...newDirectory, mode: 0 }));
@@ -134,25 +157,7 @@ export function translateLayer(
     yield Buffer.alloc(2 * blockBytes);
   }
 
-  return { archive: archive(), entries, whiteouts, replaced: () => replacedIn(listing) };
-}
-
-type Listed = Pick<TarEntry, 'type' | 'path'>;
-
-function replacedIn(listing: readonly Listed[]): ReadonlySet<number> {
-  const replaced = new Set<number>();
-  /** The paths of later entries, and those of them that are not directories. */
-  const [later, laterFiles] = [new Set<string>(), new Set<string>()];
-  for (const [position, { type, path }] of [...listing.entries()].reverse()) {
-    const isDirectory = type === tarTypes.directory;
-    const directories = isDirectory ? [path, ...ancestorsOf(path)] : ancestorsOf(path);
-    if (directories.some((one) => laterFiles.has(one)) || (type === tarTypes.symlink && later.has(path))) {
-      replaced.add(position);
-    }
-    later.add(path);
-    if (!isDirectory) laterFiles.add(path);
-  }
-  return replaced;
+  return { archive: archive(), directories: layer.directories, whiteouts, replacements };
 }
 
 /** Follows the symlinks in all but the last part of a path. */
@@ -189,35 +194,48 @@ interface LayerAdditions {
 }
 
 /** `below`: the layers under this one, the nearest first. */
-function additionsTo(layer: LayerEntries, below: readonly LayerEntries[]): LayerAdditions {
-  const own = new Set([...layer.directories.keys(), ...layer.files]);
-  const undescribed = new Set([...own, ...layer.removed].flatMap(ancestorsOf).filter((path) => !own.has(path)));
-  const directories = [...undescribed].map(
-    (path) => [path, below.find((one) => one.directories.has(path))?.directories.get(path) ?? newDirectory] as const,
-  );
-  const isThere = (path: string): boolean => own.has(path) || undescribed.has(path);
-  const renewed = new Set([...layer.opaque, ...layer.removed.filter(isThere)]);
-  /** The uppermost part of an old path that this layer lacks, if that lies in a directory which is new. */
-  const hiddenPart = (path: string): readonly string[] => {
-    const parts = [path, ...ancestorsOf(path), ''];
-    const top = parts.findLastIndex((part, index) => index > 0 && renewed.has(part));
-    return parts
-      .slice(0, Math.max(0, top))
-      .filter((part) => !isThere(part))
-      .slice(-1);
-  };
-  const hidden = renewed.size === 0 ? [] : below.flatMap(pathsOf).flatMap(hiddenPart);
-  // A file or a link hides all that was below its name.
-  const files = new Set(layer.files);
-  const isNeeded = (path: string): boolean => !ancestorsOf(path).some((ancestor) => files.has(ancestor));
+async function additionsTo(layer: Layer, below: readonly LayerEntries[], count: CountPath): Promise<LayerAdditions> {
+  const { tree, directories } = layer;
+  const hidden = await hiddenBy(layer, below, count);
+  // A file or a link needs no whiteout, and hides all that was below its name.
+  const files = new Set<string>();
+  for await (const path of layer.files) if (tree.has(path) || hidden.has(path)) files.add(path);
+  const isNeeded = (path: string): boolean => ![path, ...ancestorsOf(path)].some((one) => files.has(one));
+  const implicit = [...tree].filter((path) => path !== '' && !directories.has(path) && isNeeded(path));
+  const inherited = (path: string): FileMetadata =>
+    below.find((one) => one.directories.has(path))?.directories.get(path) ?? newDirectory;
   return {
-    directories: new Map(directories.filter(([path]) => isNeeded(path))),
-    whiteouts: [...new Set([...layer.removed, ...hidden])].filter((path) => !isThere(path) && isNeeded(path)),
+    directories: new Map(implicit.map((path) => [path, inherited(path)])),
+    whiteouts: [...hidden].filter(isNeeded),
   };
 }
 
-function pathsOf({ directories, files }: LayerEntries): string[] {
-  return [...directories.keys(), ...files].filter((path) => path !== '');
+/** The paths of lower layers that a layer removes, except those at which it has a directory. */
+async function hiddenBy(
+  { tree, removed, opaque }: Layer,
+  below: readonly LayerEntries[],
+  count: CountPath,
+): Promise<ReadonlySet<string>> {
+  const hidden = new Set(removed.filter((path) => !tree.has(path)));
+  const renewed = new Set([...opaque, ...removed.filter((path) => tree.has(path))]);
+  /** Hides the uppermost part of an old path that the layer lacks, if that lies in a directory which is new. */
+  const hide = (path: string): void => {
+    const parts = [path, ...ancestorsOf(path), ''];
+    const top = parts.findLastIndex((part, index) => index > 0 && renewed.has(part));
+    const part = parts.slice(0, Math.max(0, top)).findLast((one) => !tree.has(one));
+    if (part === undefined || hidden.has(part)) return;
+    count(part);
+    hidden.add(part);
+  };
+  for (const { directories, files } of renewed.size > 0 ? below : []) {
+    for (const path of directories.keys()) hide(path);
+    for await (const path of files) hide(path);
+  }
+  return hidden;
+}
+
+function depthOf(path: string): number {
+  return path.split('/').length;
 }
 
 /** `a/b/c` → `a/b`, `a`. */

@@ -62,6 +62,20 @@ function firstBytes(path: string): string {
   return bytes.toString('hex');
 }
 
+/** The records of a stream, each of which ends with the terminator. They are latin1 strings, and keep no chunk alive. */
+export async function* splitStream(chunks: AsyncIterable<Buffer>, terminator: string): AsyncGenerator<string> {
+  let rest: Buffer = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    const bytes = Buffer.concat([rest, chunk]);
+    let start = 0;
+    for (let end = bytes.indexOf(terminator); end !== -1; end = bytes.indexOf(terminator, start)) {
+      yield bytes.toString('latin1', start, end);
+      start = end + 1;
+    }
+    rest = bytes.subarray(start);
+  }
+}
+
 /** A writable stream of Node or of `tar-stream`. */
 interface Sink {
   readonly destroyed: boolean;

@@ -7,20 +7,22 @@ import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { type Clock, codeOf, messageOf, sleep } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import { type UserNamespace, readJson, removeTree, toolEnvironment, writeJson } from '@flotilla/linux';
 import { commitDraft, draftPath, draftPollMs, isBeingMade } from '../store/drafts.ts';
+import { spaceGuard } from '../store/free-space.ts';
 import { type ImageStore, type LayerSummary, type StoredImage, isSummary, layerSummary } from '../store/image-store.ts';
 import { unusable } from '../format/manifest.ts';
-import { type LayerEntries, translateLayer } from './entries.ts';
-import { feed, readArchive } from './streams.ts';
+import { type LayerEntries, type Replacements, translateLayer } from './entries.ts';
+import { createPathList, readPathList } from './path-list.ts';
+import { feed, readArchive, splitStream } from './streams.ts';
 import { type FileMetadata, readTar } from './tar.ts';
 
 /** Below a layer's directory. */
 const filesName = 'files';
-const entriesName = 'entries.json';
+const directoriesName = 'directories.json';
+const fileListName = 'file-list';
 /** The file that lists a layer's whiteouts: paths that start with `./`, each terminated by NUL. */
 export const whiteoutsName = 'whiteouts';
 
@@ -107,11 +109,13 @@ async function discardIfDamaged(path: string, users: UserNamespace): Promise<voi
 
 /** Counts a layer's files and their bytes, with `tar`'s privileges: its directories may be closed to the kubelet. */
 async function surveyOf(path: string, users: UserNamespace): Promise<{ bytes: number; fingerprint: string }> {
-  const places = [filesName, entriesName, whiteoutsName].map((name) => join(path, name));
-  const argv = users.command(['find', ...places, '!', '-type', 'd', '-printf', '%s\\n']);
-  const sizes = (await runProgram(argv, { env: toolEnvironment() })).stdout.split('\n');
-  const bytes = sizes.reduce((sum, size) => sum + Number(size), 0);
-  return { bytes, fingerprint: `${sizes.length}/${bytes}` };
+  const places = [filesName, directoriesName, fileListName, whiteoutsName].map((name) => join(path, name));
+  const [file = '', ...args] = users.command(['find', ...places, '!', '-type', 'd', '-printf', '%s\\n']);
+  const child = spawn(file, args, { env: toolEnvironment(), stdio: ['ignore', 'pipe', 'ignore'] });
+  await once(child, 'spawn');
+  let [count, bytes] = [0, 0];
+  for await (const size of splitStream(child.stdout, '\n')) [count, bytes] = [count + 1, bytes + Number(size)];
+  return { bytes, fingerprint: `${count}/${bytes}` };
 }
 
 async function digestOfFile(path: string): Promise<string> {
@@ -134,7 +138,7 @@ async function unpackLayer(layer: LayerOnDisk): Promise<void> {
   const draft = draftPath(path);
   mkdirSync(draft);
   try {
-    const canOverlay = await unpackInto(draft, layer, new Set());
+    const canOverlay = await unpackInto(draft, layer, new Map());
     writeJson(join(draft, layerSummary), { ...(await surveyOf(draft, users)), canOverlay });
     // One syncfs(2) costs less than an fsync for each of thousands of files.
     const { code, stderr } = await runProgram(['sync', '-f', draft], { env: toolEnvironment() });
@@ -148,7 +152,7 @@ async function unpackLayer(layer: LayerOnDisk): Promise<void> {
 }
 
 /** Returns whether overlayfs can mount the result. A layer that replaces its own entries takes a second pass. */
-async function unpackInto(draft: string, layer: LayerOnDisk, skipped: ReadonlySet<number>): Promise<boolean> {
+async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacements): Promise<boolean> {
   const { blob, diffId, below, users } = layer;
   const target = join(draft, filesName);
   mkdirSync(target, { mode: 0o755 });
@@ -164,32 +168,30 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: ReadonlySe
     }
   })();
   try {
-    const options = { below: below.map(readLayerEntries), keepsDevices: users.id === 'machine', skipped };
-    const { archive, entries, whiteouts, replaced } = translateLayer(readTar(chunks), options);
+    const files = createPathList(join(draft, fileListName));
+    const options = { below: below.map(readLayerEntries), files, keepsDevices: users.id === 'machine', skipped };
+    const { archive, directories, whiteouts, replacements } = translateLayer(readTar(chunks), options);
     const { canOverlay, failure } = await untar(archive, { target, users });
     if (failure !== undefined) {
-      const toSkip = replaced();
-      if (toSkip.size === skipped.size) throw unusable(`a layer can't be unpacked: ${failure}`);
+      if (skipped.size > 0 || replacements.size === 0) throw unusable(`a layer can't be unpacked: ${failure}`);
       await removeTree(target);
-      return await unpackInto(draft, layer, toSkip);
+      return await unpackInto(draft, layer, replacements);
     }
     // What follows the end marker counts for the digest.
     while ((await chunks.next()).done !== true);
     const found = `sha256:${hash.digest('hex')}`;
     if (found !== diffId) throw unusable(`a layer has the digest ${found}, but the image config says ${diffId}`);
     writeFileSync(join(draft, whiteoutsName), whiteouts.map((path) => `./${path}\0`).join(''), 'latin1');
-    writeJson(join(draft, entriesName), { ...entries, directories: [...entries.directories] });
+    writeJson(join(draft, directoriesName), [...directories]);
     return canOverlay;
   } finally {
     await chunks.return();
   }
 }
 
-type StoredEntries = Omit<LayerEntries, 'directories'> & { readonly directories: [string, FileMetadata][] };
-
 function readLayerEntries(path: string): LayerEntries {
-  const stored = JSON.parse(readFileSync(join(path, entriesName), 'utf8')) as StoredEntries;
-  return { ...stored, directories: new Map(stored.directories) };
+  const directories = JSON.parse(readFileSync(join(path, directoriesName), 'utf8')) as [string, FileMetadata][];
+  return { directories: new Map(directories), files: readPathList(join(path, fileListName)) };
 }
 
 const tarOptions = [
@@ -217,18 +219,31 @@ async function untar(
   const owners = users.hasOtherUsers ? '--same-owner' : '--no-same-owner';
   const [file = '', ...args] = users.command(['tar', ...tarOptions, owners, `--directory=${target}`]);
   const child = spawn(file, args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'pipe'] });
-  const ending = Promise.all([text(child.stderr), once(child, 'close')]);
+  const ending = Promise.all([readComplaints(child.stderr), once(child, 'close')]);
+  const beforeWrite = spaceGuard(dirname(target));
   // If `tar` stops reading, its own message says why.
   child.stdin.on('error', () => child.stdin.destroy());
   const writing = (async () => {
-    for await (const chunk of archive) await feed(child.stdin, chunk);
+    for await (const chunk of archive) {
+      beforeWrite(chunk.length);
+      await feed(child.stdin, chunk);
+    }
   })().finally(() => child.stdin.end());
   // `tar` must have exited before its files are removed.
   await Promise.allSettled([writing, ending]);
   await writing;
-  const lines = (await ending)[0].split('\n');
-  const serious = lines.find((line) => !harmless.test(line) && !cannotMakeDevice.test(line));
-  const canOverlay = !lines.some((line) => cannotMakeDevice.test(line));
+  const [{ canOverlay, serious }] = await ending;
   if (child.exitCode === 0 || (child.exitCode === 2 && serious === undefined)) return { canOverlay };
   return { canOverlay, failure: serious ?? `tar exited with code ${child.exitCode}` };
+}
+
+/** `tar` may complain about each of millions of files. */
+async function readComplaints(stderr: AsyncIterable<Buffer>) {
+  let canOverlay = true;
+  let serious: string | undefined;
+  for await (const line of splitStream(stderr, '\n')) {
+    if (cannotMakeDevice.test(line)) canOverlay = false;
+    else if (!harmless.test(line)) serious ??= line;
+  }
+  return { canOverlay, serious };
 }

@@ -6,6 +6,7 @@ import { createHash, type Hash } from 'node:crypto';
 import { closeSync, createReadStream, openSync, rmSync, statSync, writeSync } from 'node:fs';
 import { OperatingError, codeOf, messageOf, sleep, type Clock } from '@flotilla/base';
 import { commitDraft, draftPath, draftPollMs, isBeingMade, releaseDraft, takeOverDraft } from '../store/drafts.ts';
+import { NoSpaceError, checkSpace, spaceGuard } from '../store/free-space.ts';
 import type { ImageStore } from '../store/image-store.ts';
 import type { Descriptor } from '../format/manifest.ts';
 import type { RegistryClient, RegistryRequest } from './client.ts';
@@ -30,14 +31,17 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
   const resumed = takeOverDraft(path);
   const draft = resumed ?? draftPath(path);
   const file = openSync(draft, 'a', 0o600);
+  const beforeWrite = spaceGuard(store.directory);
   let found: string;
   try {
-    const progress = { file, hash: createHash('sha256'), bytes: statSync(draft).size };
+    const progress = { file, hash: createHash('sha256'), bytes: statSync(draft).size, beforeWrite };
+    checkSpace(store.directory, blob.size - progress.bytes);
     for await (const chunk of createReadStream(draft) as AsyncIterable<Buffer>) progress.hash.update(chunk);
     await fetchRest(progress, blob, source);
     found = `sha256:${progress.hash.digest('hex')}`;
   } catch (error) {
-    releaseDraft(path, draft);
+    if (error instanceof NoSpaceError) rmSync(draft);
+    else releaseDraft(path, draft);
     throw error;
   } finally {
     closeSync(file);
@@ -56,6 +60,7 @@ interface Progress {
   readonly file: number;
   readonly hash: Hash;
   bytes: number;
+  beforeWrite(bytes: number): void;
 }
 
 async function fetchRest(progress: Progress, blob: Descriptor, source: BlobSource): Promise<void> {
@@ -64,7 +69,7 @@ async function fetchRest(progress: Progress, blob: Descriptor, source: BlobSourc
   for (let idleTries = 0; progress.bytes < blob.size;) {
     const before = progress.bytes;
     try {
-      const { stream, offset } = await registry.blob(request, blob.digest, progress.bytes);
+      const { stream, offset } = await registry.blob(request, blob, progress.bytes);
       await append(progress, { stream, offset, size: blob.size });
     } catch (error) {
       if (signal.aborted || error instanceof OperatingError) throw error;
@@ -100,6 +105,7 @@ async function append(progress: Progress, { stream, offset, size }: Part): Promi
     if (progress.bytes + fresh.length > size) {
       throw new OperatingError('IMAGE_PULL_FAILED', 'the registry sent a layer that is larger than its manifest says');
     }
+    progress.beforeWrite(fresh.length);
     writeSync(progress.file, fresh);
     progress.hash.update(fresh);
     progress.bytes += fresh.length;

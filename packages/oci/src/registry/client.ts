@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import type { ImageName } from '../format/image-name.ts';
-import { documentMaxBytes, indexTypes, manifestTypes } from '../format/manifest.ts';
+import { type Descriptor, documentMaxBytes, indexTypes, manifestTypes } from '../format/manifest.ts';
 import { basicAuthorization, parseChallenges, tokenOf, tokenRequest } from './access.ts';
 import { type Endpoint, type RegistrySettings, isLocalhost, loopbackRemedy } from './settings.ts';
 import { type Request, type Response, type TransportOptions, createTransport } from './transport.ts';
@@ -26,7 +26,8 @@ export interface BlobBody {
 /** All methods throw OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`. */
 export interface RegistryClient {
   manifest(request: RegistryRequest, reference: string): Promise<Uint8Array>;
-  blob(request: RegistryRequest, digest: string, offset: number): Promise<BlobBody>;
+  /** A foreign layer that the registry lacks is fetched from its `urls`. */
+  blob(request: RegistryRequest, blob: Descriptor, offset: number): Promise<BlobBody>;
   close(): Promise<void>;
 }
 
@@ -124,7 +125,7 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
       if (endpoint.isPlain && !speaksNoTls(failures.at(-1)?.cause)) continue;
       try {
         const response = await askOne(what, { ...request, endpoint });
-        if (response.statusCode === 200 || response.statusCode === 206) return response;
+        if (hasContent(response)) return response;
         failures.push(await rejectionOf(response, `${host}/${repository}`));
       } catch (error) {
         if (request.signal.aborted || codeOf(error) === 'IMAGE_PULL_FAILED') throw error;
@@ -136,18 +137,44 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
     throw failures.findLast(({ code }) => code !== 'REGISTRY_UNAVAILABLE') ?? failures.at(-1) ?? noEndpoint(host);
   };
 
+  /** The URLs get no credential, and the loopback rule holds for them as for a redirect of the registry. */
+  const askForeign = async (urls: readonly string[], { headers }: Ask, request: RegistryRequest): Promise<Response> => {
+    const endpoint = { base: `https://${request.name.host}/v2`, mirrorOf: undefined };
+    let failure = '';
+    for (const url of urls) {
+      try {
+        const response = await follow(url, headers, { ...request, endpoint });
+        if (hasContent(response)) return response;
+        await response.body.dump();
+        failure = `${url} responded with status ${response.statusCode}`;
+      } catch (error) {
+        if (request.signal.aborted) throw error;
+        failure = `${url} can't be reached: ${reasonOf(error)}`;
+      }
+    }
+    throw new OperatingError('IMAGE_PULL_FAILED', `failed to fetch a foreign layer: ${failure}`);
+  };
+
   return {
     async manifest(request, reference) {
       const headers = { accept: [...indexTypes, ...manifestTypes].join(', ') };
       return readAll((await ask({ path: `manifests/${reference}`, headers }, request)).body);
     },
-    async blob(request, digest, offset) {
+    async blob(request, { digest, urls = [] }, offset) {
       const headers = offset === 0 ? {} : { range: `bytes=${offset}-` };
-      const { statusCode, body } = await ask({ path: `blobs/${digest}`, headers }, request);
+      const what = { path: `blobs/${digest}`, headers };
+      const { statusCode, body } = await ask(what, request).catch((error: unknown) => {
+        if (urls.length === 0 || request.signal.aborted) throw error;
+        return askForeign(urls, what, request);
+      });
       return { stream: body, offset: statusCode === 206 ? offset : 0 };
     },
     close: () => transport.close(),
   };
+}
+
+function hasContent({ statusCode }: Response): boolean {
+  return statusCode === 200 || statusCode === 206;
 }
 
 /** @throws OperatingError `IMAGE_PULL_FAILED` if the document exceeds the size limit */

@@ -6,6 +6,7 @@ import { identifyChild } from '@flotilla/linux';
 import { downloadBlob } from './blob-download.ts';
 import { parseImageConfig } from '../format/image-config.ts';
 import { formatImageName, type ImageName } from '../format/image-name.ts';
+import { NoSpaceError } from '../store/free-space.ts';
 import { blobsOf, storedImage, type ImageRecord, type ImageStore, type StoredImage } from '../store/image-store.ts';
 import {
   choosePlatform,
@@ -68,6 +69,12 @@ export async function pullImage(
     const byDigest = { ...request.name, version: { digest: named } };
     for (const name of [byDigest, request.name]) await store.name({ ...record, name: formatImageName(name) });
     return { ...record, name: formatImageName(request.name) };
+  } catch (error) {
+    if (!(error instanceof NoSpaceError)) throw error;
+    // The layers that did fit would take the space that other images need.
+    for (const release of releases) release();
+    await store.sweep();
+    throw error;
   } finally {
     for (const release of releases) release();
   }

@@ -1,0 +1,33 @@
+/** A list of paths in a file, each terminated by NUL. It takes no memory however long it is. */
+import { appendFileSync, createReadStream, writeFileSync } from 'node:fs';
+import { splitStream } from './streams.ts';
+
+/** Iterating it writes what is still buffered. */
+export interface PathList extends AsyncIterable<string> {
+  add(path: string): void;
+}
+
+const bufferMaxLength = 64 << 10;
+
+export function createPathList(file: string): PathList {
+  writeFileSync(file, '');
+  let buffered = '';
+  const flush = (): void => {
+    appendFileSync(file, buffered, 'latin1');
+    buffered = '';
+  };
+  return {
+    add(path) {
+      buffered += `${path}\0`;
+      if (buffered.length > bufferMaxLength) flush();
+    },
+    [Symbol.asyncIterator]() {
+      flush();
+      return readPathList(file)[Symbol.asyncIterator]();
+    },
+  };
+}
+
+export function readPathList(file: string): AsyncIterable<string> {
+  return { [Symbol.asyncIterator]: () => splitStream(createReadStream(file), '\0') };
+}
