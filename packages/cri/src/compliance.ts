@@ -293,10 +293,10 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     const id = await bench.create(await bench.runPod(), `echo ready; ${program}`, { stdin: true });
     await bench.runtime.startContainer({ container_id: id });
     const visitor = await bench.opened.node.streaming.attach({ container_id: id, stdin: true });
-    visitor.stdin?.write('last words\n');
+    visitor.stdin?.write('final line\n');
     const { log_path: path } = (await bench.runtime.containerStatus({ container_id: id })).status;
     await bench.opened.node.close();
-    await until(async () => (await readFile(path, 'utf8')).includes('last words'));
+    await until(async () => (await readFile(path, 'utf8')).includes('final line'));
     visitor.leave();
     const next = createBench(options, { ...bench.opened, node: await bench.opened.reopen() });
     await next.ended(id);

@@ -21,7 +21,7 @@ export function buildNginxImage(directory: string, { name, page, user }: NginxRe
   const command = [program, '-g', 'daemon off;'];
   return buildImage(directory, name, {
     layers: [
-      [...busyboxEntries(), ...programEntries(program, ...settings), ...surroundings],
+      [...busyboxEntries(), ...programEntries(program, ...settings), ...runtimeFiles],
       // Only the user to whom nginx changes may read it, beside root.
       [{ name: 'var/www/html/index.html', text: page, mode: 0o400, ...owner }],
     ],
@@ -29,7 +29,7 @@ export function buildNginxImage(directory: string, { name, page, user }: NginxRe
   });
 }
 
-const surroundings: readonly LayerEntry[] = [
+const runtimeFiles: readonly LayerEntry[] = [
   { name: 'etc/passwd', text: 'root:x:0:0::/root:/bin/sh\nwww-data:x:33:33::/var/www:/bin/sh\n' },
   { name: 'etc/group', text: 'root:x:0:\nwww-data:x:33:\n' },
   { name: 'etc/nginx/sites-enabled/default', type: 'symlink', linkname: '../sites-available/default' },

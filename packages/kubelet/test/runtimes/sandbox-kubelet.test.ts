@@ -51,7 +51,7 @@ await t.test('a link in a volume leads no other container out of the volume', wh
   test.match(pod.status?.containerStatuses?.[0]?.state?.waiting?.message, /escapes the volume/);
 });
 
-await t.test('containers leave last words, and find services by variables', whereAllowed, async (test) => {
+await t.test('containers write termination messages, and find services by variables', whereAllowed, async (test) => {
   const bench = await openSandboxKubelet(test);
   const metadata = { name: 'my-web', namespace: 'default' };
   const ports = [{ name: 'http', port: 80, protocol: 'TCP' }];

@@ -144,7 +144,7 @@ async function limitMemory(one: Watched, { pids, machineBytes, measure }: Memory
   one.container.kill({ exitCode: 137, reason: 'OOMKilled', message });
 }
 
-interface Surroundings {
+interface ContainerProcesses {
   readonly pids: readonly number[];
   /** Undefined for a container without namespaces. */
   readonly init: number | undefined;
@@ -152,7 +152,7 @@ interface Surroundings {
 }
 
 /** Nobody knows which container wrote the memory that a pod shares, so it counts as far as the others' limits do not cover it. */
-async function unmappedBytesOf(one: Watched, { pids, init, pod }: Surroundings): Promise<number> {
+async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProcesses): Promise<number> {
   const { mounts } = one.container.record.config;
   const volumes = mounts.filter(({ host_path: path, readonly }) => !readonly && isInMemoryDirectory(path));
   const directories = new Set(volumes.map(({ host_path: path }) => path));
