@@ -68,11 +68,14 @@ export async function openSubPathPins(directory: string, logger: Logger): Promis
 /** @param made gets the pin as soon as it exists, so that a failure leaves nothing. */
 async function pin({ host_path: source, container_path: target }: Mount, path: string, made: string[]): Promise<void> {
   try {
-    const file = await open(source, pathOnly | constants.O_NOFOLLOW);
+    // One message for both, or it would tell whether the symlink's target exists on the host.
+    const replaced = "it was replaced by a symlink, or can't be opened";
+    const file = await open(source, pathOnly | constants.O_NOFOLLOW).catch((cause: unknown) => {
+      throw new Error(replaced, { cause });
+    });
     try {
       const [opened, found] = [`/proc/${process.pid}/fd/${file.fd}`, await file.stat()];
-      if (found.isSymbolicLink() || (await readlink(opened)) !== source)
-        throw new Error('it was replaced by a symlink');
+      if (found.isSymbolicLink() || (await readlink(opened)) !== source) throw new Error(replaced);
       await (found.isDirectory() ? mkdir(path) : writeFile(path, ''));
       made.push(path);
       await run('mount', ['--no-canonicalize', '--bind', opened, path]);

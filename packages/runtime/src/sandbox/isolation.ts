@@ -35,10 +35,10 @@ import type { PodLinks } from './pod/pod-links.ts';
 import {
   closePodProcesses,
   enterNodeProcesses,
-  enterPodProcesses,
   hasHostPid,
   hasPodProcesses,
   openPodProcesses,
+  podProcesses,
   sharesProcesses,
 } from './pod/pod-processes.ts';
 
@@ -64,12 +64,12 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
   const { pid, startTime, bootId } = namespaces.identity;
   const epoch = `${bootId}/${pid}/${startTime}`;
   const podCgroup = (id: string) => childCgroup(namespaces.cgroup, id);
-  /** The `nsenter` argument for a shared PID namespace; empty for a container that has its own. */
-  const processesOf = ({ pod, target }: ContainerContext): readonly string[] => {
-    if (hasHostPid(pod.config)) return [enterNodeProcesses(namespaces)];
+  /** Path of the PID namespace that a container shares with others of its pod. */
+  const sharedPidsOf = ({ pod, target }: ContainerContext): string | undefined => {
+    if (hasHostPid(pod.config)) return undefined;
     const first = target && initOfNamespace(target);
-    if (first !== undefined) return [`--pid=/proc/${first}/ns/pid`];
-    return sharesProcesses(pod.config) ? [enterPodProcesses(namespaces, pod.id)] : [];
+    if (first !== undefined) return `/proc/${first}/ns/pid`;
+    return sharesProcesses(pod.config) ? podProcesses(namespaces, pod.id) : undefined;
   };
   return {
     name: 'sandbox',
@@ -127,9 +127,9 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       const network = context.pod.ownAddress ? podNetwork(namespaces, context.pod.id) : namespaces.network;
       const ipc = sharesIpc(context.pod.config) ? [enterPodIpc(namespaces, context.pod.id)] : [];
       const enter = [...enterNamespaces({ ...namespaces, network }), ...ipc];
-      const shared = processesOf(context);
+      const hostPid = hasHostPid(context.pod.config) ? [enterNodeProcesses(namespaces)] : [];
       // If an `nsenter` flag is repeated, the last one wins.
-      const entry = { enter: [...enter, ...shared], hasOtherUsers, sharesProcesses: shared.length > 0 };
+      const entry = { enter: [...enter, ...hostPid], hasOtherUsers, sharedPids: sharedPidsOf(context) };
       const covered = pathsToCover(options.privatePaths);
       return firstProgram({ ...context, covered }, { ...entry, controllers: cgroup?.controllers ?? [] });
     },

@@ -24,19 +24,27 @@ const awaitFirst = 'exec 5>&2 2>/dev/null; (exec "$@" 2>&5 5>&-); exit $?';
 /** Gives the init program the machine's mount namespace as descriptor 4. */
 const passMachineMounts = 'exec "$@" 4</proc/self/ns/mnt';
 
-export interface StartOptions extends RootOptions {
-  /** `nsenter` arguments that enter the pod's namespaces. */
+/** Opens the namespace of its first argument as descriptor 5. The path is the host's, so this comes before `nsenter`. */
+const openNamespace = 'exec "$@" 5<"$0"';
+
+export interface StartOptions extends Omit<RootOptions, 'joinsPids'> {
+  /** `nsenter` arguments that enter the pod's namespaces. With `hostPID` they lead to the node's PID namespace. */
   readonly enter: readonly string[];
-  /** True if `enter` leads to a PID namespace shared with other containers. Otherwise the container gets its own. */
-  readonly sharesProcesses: boolean;
+  /**
+   * Path of a PID namespace that other containers are in. It is entered only once the host's mounts are gone, because
+   * they can read every process's mount table. Default: none.
+   */
+  readonly sharedPids: string | undefined;
 }
 
 export function firstProgram(context: RootContext, options: StartOptions): Program {
-  const { enter, sharesProcesses } = options;
+  const { enter, sharedPids } = options;
   const { config, pod } = context;
   const { tty = false } = config;
   const { uid, gid } = userOf(config);
-  const root = prepareRoot(context, options);
+  const joinsPids = sharedPids !== undefined;
+  const sharesProcesses = joinsPids || hasHostPid(pod.config);
+  const root = prepareRoot(context, { ...options, joinsPids });
   const sharesMounts = config.mounts.some(sharesWithMachine);
   const steps: Step[] = [
     ['report_to', 3],
@@ -46,19 +54,25 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...root.begin,
     // The process that relays the terminal stays outside a new PID namespace, so that the program is its init.
     ...(tty && !sharesProcesses ? ([['unshare_pids'], ['continue_on_terminal']] as const) : []),
+    ...(joinsPids ? [['join_pids', 5] as const] : []),
     ...root.finish,
-    ...(hasOwnUserNamespace(config, options) ? [['map_user', uid, gid] as const] : []),
     ...(tty && sharesProcesses ? [['continue_on_terminal'] as const] : []),
-    ...(tty ? [] : [['start_session'] as const]),
+    ...(tty ? [] : [[joinsPids ? 'continue_in_child' : 'start_session'] as const]),
+    ...(hasOwnUserNamespace(config, options) ? [['map_user', uid, gid] as const] : []),
     ...dropPrivileges(config, options),
     execute(context, [...config.command, ...config.args]),
   ];
   // Only the init process of a new PID namespace needs a parent that waits for it.
   const parent = [...(tty ? [] : ['--pid']), 'sh', '-c', awaitFirst, 'sh'];
+  const [file = '', ...prefix] = [
+    ...(sharesMounts ? ['sh', '-c', passMachineMounts, 'sh'] : []),
+    ...(joinsPids ? ['sh', '-c', openNamespace, sharedPids] : []),
+    'nsenter',
+  ];
   return {
-    file: sharesMounts ? 'sh' : 'nsenter',
+    file,
     args: [
-      ...(sharesMounts ? ['-c', passMachineMounts, 'sh', 'nsenter'] : []),
+      ...prefix,
       ...enter,
       // The waiter stays in this process's PID namespace; its child is in the one that `enter` names.
       '--no-fork',

@@ -16,12 +16,14 @@ import { type RootContext, mountMachineRoot } from './machine-root.ts';
 export interface RootOptions extends Users {
   /** The controllers for which the container has a cgroup of its own. */
   readonly controllers: readonly string[];
+  /** True if the steps run outside the container's PID namespace, after `join_pids`. */
+  readonly joinsPids: boolean;
 }
 
 export interface RootSteps {
   /** Mounts the root and its /dev at `./root`. */
   readonly begin: readonly Step[];
-  /** Mounts the rest and enters the root. Must run in the container's PID namespace. */
+  /** Mounts the rest and enters the root. Must run in the container's PID namespace, unless `joinsPids` is set. */
   readonly finish: readonly Step[];
 }
 
@@ -46,7 +48,7 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
       ...(config.tty === true ? mountConsole(join(directory, 'root'), config, options) : []),
     ],
     finish: [
-      ...mountProcAndSys(context),
+      ...mountProcAndSys(context, options),
       ...mountCgroups(context, options.controllers),
       ...mountSettings(directory, context),
       ...(image?.volumes ?? []).map((path): Step => ['make_directory', path]),
@@ -86,8 +88,10 @@ export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): 
 
 function mountVolume(mount: Mount): Step {
   const { host_path: hostPath, container_path: containerPath, is_sub_path: isSubPath = false } = mount;
-  if (!existsSync(hostPath)) throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} does not exist`);
   // The kubelet has resolved a subPath. If it has a symlink now, a container put it there, and the step fails.
+  if (!isSubPath && !existsSync(hostPath)) {
+    throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} does not exist`);
+  }
   const source = isSubPath ? hostPath : realpathSync(hostPath);
   if (sharesWithMachine(mount)) {
     if (mountOf(source)?.isShared === true)

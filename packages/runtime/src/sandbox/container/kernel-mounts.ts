@@ -59,13 +59,13 @@ export function mountConsole(root: string, config: ContainerConfig, users: Users
 }
 
 /** /proc shows the PID namespace of the process that mounts it. */
-export function mountProcAndSys({ config }: ContainerContext): Step[] {
+export function mountProcAndSys({ config }: ContainerContext, { joinsPids }: { readonly joinsPids: boolean }): Step[] {
   const masks = [
     ...readOnlyPaths.filter((path) => existsSync(path)).map((path): Step => ['make_read_only', path]),
     ...maskedPaths.filter((path) => existsSync(path)).map(mask),
   ];
   return [
-    ['mount_new', 'proc', '/proc', 'proc', kernelOptions],
+    joinsPids ? ['mount_joined_proc', kernelOptions] : ['mount_new', 'proc', '/proc', 'proc', kernelOptions],
     ['mount_sysfs', `ro,${kernelOptions}`],
     ...(config.linux?.security_context?.unmasked_proc === true ? [] : masks),
   ];

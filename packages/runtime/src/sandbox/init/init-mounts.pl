@@ -74,14 +74,15 @@ sub mount_root {
   restrict('root', 'nodev');
 }
 
-# Replaces ./root with one of its directories.
+# Replaces ./root with one of its directories. RESOLVE_BENEATH (8) looks up nothing on the host, and fails with EXDEV (18).
 sub narrow_root {
   my ($path) = @_;
   my $whole = open_path('root', 0);
-  my $part = open_path("root/$path/.", 0) or die "the image of a volume has no directory $path\n";
-  index(readlink(path_of($part)) . '/', readlink(path_of($whole)) . '/') == 0
-    or die "the path $path escapes the volume through a symlink\n";
-  must_mount(path_of($part), 'root', '', 'bind');
+  # O_PATH | O_CLOEXEC
+  my $part = syscall(constant('openat2'), fileno $whole, my $within = "./$path/.", my $how = pack('Q3', 0x280000, 0, 8), 24);
+  $part != -1 or die $! == 18 ? "the path $path escapes the volume through a symlink\n"
+    : "the image of a volume has no directory $path: $!\n";
+  must_mount("/proc/self/fd/$part", 'root', '', 'bind');
 }
 
 # An image whose /proc is a symlink could lead the masks astray (CVE-2023-28642).
@@ -90,6 +91,21 @@ sub mount_new {
   die "$path must not be a symlink\n" if -l "root$path";
   my $target = open_in_root($path);
   must_mount($source, path_of($target), $type, $options);
+}
+
+# Only a child is in the PID namespace that was joined, where other containers can read its /proc/PID/mountinfo. That file
+# lists nothing outside a process's root, so the child is born in a chroot.
+sub mount_joined_proc {
+  my ($options) = @_;
+  die "/proc must not be a symlink\n" if -l 'root/proc';
+  make_directory('/proc');
+  opendir my $top, '/' and opendir my $previous, '.' or die "opendir: $!\n";
+  chroot 'root' or die "chroot: $!\n";
+  my $child = fork // die "fork: $!\n";
+  $child or exit(try_mount('proc', '/proc', 'proc', $options) ? 0 : $!);
+  waitpid $child, 0;
+  if ($?) { $! = $? >> 8; die "failed to mount /proc: $!\n" }
+  chdir $top and chroot '.' and chdir $previous or die "chroot: $!\n";
 }
 
 # A user namespace may mount sysfs only if no part of the host's is covered. Like runc, fall back to that one.
@@ -101,8 +117,10 @@ sub mount_sysfs {
 # The source is a path without symlinks.
 sub open_source {
   my ($source) = @_;
-  my $opened = open_path($source, 0) or die "failed to open $source: $!\n";
-  readlink(path_of($opened)) eq $source or die "failed to mount $source: it was replaced by a symlink\n";
+  my $opened = open_path($source, 0);
+  # One message for both, or it would tell whether the symlink's target exists on the host.
+  $opened && readlink(path_of($opened)) eq $source
+    or die "failed to mount $source: it was replaced by a symlink, or can't be opened\n";
   ($opened, -d $opened ? 'stage' : 'stage-file');
 }
 

@@ -45,6 +45,12 @@ sub join_namespaces {
   join(':', (stat '/')[0, 1]) ne $host_root or die "the container is still starting\n";
 }
 
+# The argument is a descriptor of the PID namespace, which is closed.
+sub join_pids {
+  open(my $namespace, '<&=', $_[0]) or die "descriptor $_[0]: $!\n";
+  call('setns', fileno $namespace, 0);
+}
+
 # Returns the child's pid, and 0 in the child. The parent passes signals on.
 sub fork_child {
   my $child = fork // die "fork: $!\n";

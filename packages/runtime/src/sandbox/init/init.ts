@@ -24,6 +24,7 @@ const syscalls: readonly Syscall[] = [
   'mount',
   'move_mount',
   'open_tree',
+  'openat2',
   'pivot_root',
   'prctl',
   'seccomp',

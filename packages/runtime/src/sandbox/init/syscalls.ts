@@ -79,6 +79,7 @@ const numbers = {
   move_pages: [279, 317, 239, 344],
   open_by_handle_at: [304, 342, 265, 371],
   open_tree: [428, 428, 428, 428],
+  openat2: [437, 437, 437, 437],
   perf_event_open: [298, 336, 241, 364],
   personality: [135, 136, 92, 136],
   pidfd_getfd: [438, 438, 438, 438],

@@ -48,15 +48,11 @@ export function closePodProcesses(namespaces: ClusterNamespaces, id: string): Pr
   return namespaces.run(closeScript, [id]);
 }
 
-/** The `nsenter` argument that enters the namespace. */
-export function enterPodProcesses(namespaces: ClusterNamespaces, id: string): string {
-  return `--pid=${namespacePath(namespaces, id)}`;
-}
-
 export function hasPodProcesses(namespaces: ClusterNamespaces, id: string): boolean {
-  return existsSync(namespacePath(namespaces, id));
+  return existsSync(podProcesses(namespaces, id));
 }
 
-function namespacePath({ identity }: ClusterNamespaces, id: string): string {
+/** Path of the pod's PID namespace, as seen from the host. */
+export function podProcesses({ identity }: ClusterNamespaces, id: string): string {
   return `/proc/${identity.pid}/root/run/pids/${id}`;
 }
