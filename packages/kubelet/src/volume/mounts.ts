@@ -1,5 +1,5 @@
 /** The volumes of a pod at the places where one of its containers wants them. */
-import { existsSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
@@ -9,7 +9,7 @@ import { expand } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import type { VolumePaths } from './pod-volumes.ts';
 import { projectionOf } from './projection.ts';
-import { insideVolume, prepareSubPath, resolveInVolume } from './sub-path.ts';
+import { insideVolume, prepareSubPath, withResolved } from './sub-path.ts';
 
 const propagations: Readonly<Record<string, MountPropagation>> = {
   HostToContainer: 'PROPAGATION_HOST_TO_CONTAINER',
@@ -81,9 +81,19 @@ export function prepareMountPoints(mounts: readonly Mount[], { pod, volumes }: M
     const outer = mounts.slice(0, index).findLast((other) => isBelow(placeOf(mount), placeOf(other)));
     if (!outer || !own.includes(outer.host_path)) continue;
     const within = relative(placeOf(outer), placeOf(mount));
-    const isDirectory = mount.image !== undefined || statSync(mount.host_path).isDirectory();
+    const isDirectory = mount.image !== undefined || hasDirectorySource(mount, volumes);
     prepareSubPath(outer.host_path, isDirectory ? within : dirname(within));
-    const point = resolveInVolume(outer.host_path, within);
-    if (!existsSync(point)) writeFileSync(point, '', { flag: 'wx' });
+    withResolved(outer.host_path, within, ({ path, pinned }) => pinned ?? writeFileSync(path, '', { flag: 'wx' }));
   }
+}
+
+/** A subPath may have got a symlink since it was resolved, so it is walked again. */
+function hasDirectorySource({ host_path: source, is_sub_path: isSubPath }: Mount, volumes: VolumePaths): boolean {
+  const roots = isSubPath === true ? [...volumes.values()].filter(existsSync).map((path) => realpathSync(path)) : [];
+  const volume = roots.find((root) => isBelow(source, root)) ?? source;
+  return withResolved(
+    volume,
+    relative(volume, source),
+    ({ pinned }) => pinned === undefined || statSync(pinned).isDirectory(),
+  );
 }

@@ -1,22 +1,25 @@
 /**
- * Paths that a pod names within its volumes. None of them leads out, neither by `..` nor by a link that a container left there. A running
- * container may put a link in place at any moment, so the kubelet writes and reads only through files that it has opened and then located.
+ * Paths that a pod names within its volumes. None leads out, by `..` or by a symlink that a container left there, and
+ * nothing outside is even looked up: the outcome would tell the pod what exists on the host. A running container may
+ * swap in a symlink at any moment, so a path is walked by descriptors, and the kernel follows no link.
  */
 import {
+  chmodSync,
   closeSync,
   constants,
-  existsSync,
-  fchmodSync,
-  fstatSync,
+  lstatSync,
   mkdirSync,
   openSync,
   readlinkSync,
   realpathSync,
   statSync,
 } from 'node:fs';
-import { basename, dirname, join, normalize } from 'node:path';
+import { join, normalize, relative, resolve } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
 import { O_PATH, isBelow } from '@flotilla/linux';
+
+/** Parts and symlinks of one path. */
+const maxSteps = 256;
 
 /** @throws OperatingError `CONTAINER_CONFIG` */
 export function insideVolume(path: string): string {
@@ -28,71 +31,79 @@ export function insideVolume(path: string): string {
 }
 
 /**
- * The part of a volume that a container sees. Absent directories are made with the mode of the volume's own directory.
+ * The host path, without symlinks, of the part of a volume that a container sees. Missing directories are created with
+ * the mode of the volume's own.
  * @throws OperatingError `CONTAINER_CONFIG`
  */
 export function prepareSubPath(volume: string, subPath: string): string {
-  const path = resolveInVolume(volume, subPath);
   try {
-    makeDirectories(volume, path);
+    return withResolved(volume, subPath, ({ path }) => path, { creates: true });
   } catch (error) {
+    if (error instanceof OperatingError) throw error;
     const message = `failed to create subPath directory "${subPath}": ${messageOf(error)}`;
     throw new OperatingError('CONTAINER_CONFIG', message, { cause: error });
   }
-  return path;
 }
 
-function makeDirectories(volume: string, path: string): void {
-  if (existsSync(path)) return;
-  makeDirectories(volume, dirname(path));
-  withOpened(volume, dirname(path), (parent) => mkdirSync(join(parent.path, basename(path))));
-  withOpened(volume, path, ({ fd }) => fchmodSync(fd, statSync(volume).mode & 0o7777));
-}
-
-/** The path of the machine, without links. The path may be absent. @throws OperatingError `CONTAINER_CONFIG` */
-export function resolveInVolume(directory: string, within: string): string {
-  const volume = existsSync(directory) ? realpathSync(directory) : directory;
-  let path = volume;
-  for (const part of insideVolume(within).split('/')) {
-    const next = join(path, part);
-    path = existsSync(next) ? realpathSync(next) : next;
-    if (!isBelow(path, volume)) throw leadsOut(within);
-  }
-  return path;
-}
-
-interface Opened {
-  readonly fd: number;
-  /** On Linux this path names the opened file, whatever is renamed meanwhile. */
+interface Resolved {
+  /** The host path, without symlinks. */
   readonly path: string;
+  /** A path that names the file whatever is renamed meanwhile. Undefined if there is no such file. */
+  readonly pinned: string | undefined;
 }
 
-/**
- * Opens a directory or a regular file of the volume for the time of `use`.
- * @param path from `resolveInVolume`. @throws OperatingError `CONTAINER_CONFIG`, and Node's own errors
- */
-export function withOpened<T>(volume: string, path: string, use: (opened: Opened) => T): T {
-  // Other systems have the process runtime only, whose pods are trusted.
-  if (process.platform !== 'linux') return withFile(path, constants.O_RDONLY | constants.O_NONBLOCK, use);
-  // Opening a device that a container has put there could act on it, so the file is only located at first.
-  return withFile(path, O_PATH | constants.O_NOFOLLOW, ({ fd }) => {
-    const located = `/proc/self/fd/${fd}`;
-    if (!isBelow(readlinkSync(located), realpathSync(volume))) throw leadsOut(basename(path));
-    const found = fstatSync(fd);
-    if (found.isFile() || found.isDirectory()) return withFile(located, constants.O_RDONLY, use);
-    throw new OperatingError('CONTAINER_CONFIG', `"${basename(path)}" is neither a regular file nor a directory`);
-  });
-}
-
-function withFile<T>(path: string, flags: number, use: (opened: Opened) => T): T {
-  const fd = openSync(path, flags);
+/** @throws OperatingError `CONTAINER_CONFIG`, and Node's own errors */
+export function withResolved<T>(
+  directory: string,
+  within: string,
+  use: (file: Resolved) => T,
+  { creates = false } = {},
+): T {
+  const volume = realpathSync(directory);
+  const cursor = createCursor();
   try {
-    return use({ fd, path });
+    let [path, pinned, pending] = [volume, volume, partsOf(insideVolume(within))];
+    for (let steps = 0, name = pending.shift(); name !== undefined; steps++, name = pending.shift()) {
+      if (steps === maxSteps) throw refusal(within, 'has too many parts or symlinks');
+      const entry = join(pinned, name);
+      const found = lstatSync(entry, { throwIfNoEntry: false });
+      if (found?.isSymbolicLink() === true) {
+        const target = resolve(path, readlinkSync(entry), pending.join('/'));
+        if (!isBelow(target, volume)) throw refusal(within, 'escapes the volume through a symlink');
+        [path, pinned, pending] = [volume, volume, partsOf(relative(volume, target))];
+        continue;
+      }
+      if (!found && !creates) return use({ path: join(path, name, pending.join('/')), pinned: undefined });
+      if (!found) mkdirSync(entry);
+      [path, pinned] = [join(path, name), cursor.moveTo(entry)];
+      // The dot fails for anything but a directory.
+      if (!found) chmodSync(`${pinned}/.`, statSync(volume).mode & 0o7777);
+    }
+    return use({ path, pinned });
   } finally {
-    closeSync(fd);
+    cursor.close();
   }
 }
 
-function leadsOut(path: string): OperatingError {
-  return new OperatingError('CONTAINER_CONFIG', `the path "${path}" escapes the volume through a symlink`);
+/** Holds one file at a time, without opening it: that could act on a device that a container has put there. */
+function createCursor() {
+  let fd: number | undefined;
+  const close = (): void => void (fd !== undefined && closeSync(fd));
+  const moveTo = (path: string): string => {
+    // Other systems have the process runtime only, whose pods are trusted.
+    if (process.platform !== 'linux') return path;
+    const next = openSync(path, O_PATH | constants.O_NOFOLLOW);
+    close();
+    fd = next;
+    return `/proc/self/fd/${fd}`;
+  };
+  return { moveTo, close };
+}
+
+function partsOf(path: string): string[] {
+  return path.split('/').filter((part) => part !== '' && part !== '.');
+}
+
+function refusal(path: string, problem: string): OperatingError {
+  return new OperatingError('CONTAINER_CONFIG', `the path "${path}" ${problem}`);
 }

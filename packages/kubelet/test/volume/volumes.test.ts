@@ -303,7 +303,8 @@ t.test('variables come from a file that an init container wrote, and from no fil
     absent: [write, { key: 'NO' }, /key "NO" not found in file "env"/],
     unquoted: ['(echo; echo KEY=bare) > files/env', {}, /line 2 does not have the form/],
     out: [`ln -s ${bench.directory}/outside files/env`, { optional: true }, /escapes the volume/],
-    pipe: ['mkfifo files/env', {}, /neither a regular file/],
+    dangling: [`ln -s ${bench.directory}/absent files/env`, { optional: true }, /escapes the volume/],
+    pipe: ['mkfifo files/env', {}, /not a regular file/],
     huge: ['head -c 2000000 /dev/zero > files/env', {}, /exceeds 1048576 bytes/],
   };
   for (const [name, [script, ref]] of Object.entries(cases)) {

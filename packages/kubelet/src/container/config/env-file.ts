@@ -6,11 +6,11 @@
  *     NAME='taken literally,
  *     over several lines too' # A comment.
  */
-import { existsSync, readSync } from 'node:fs';
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import type { EnvVarSource } from '@flotilla/api';
 import { OperatingError, messageOf } from '@flotilla/base';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
-import { resolveInVolume, withOpened } from '../../volume/sub-path.ts';
+import { withResolved } from '../../volume/sub-path.ts';
 
 /** A container decides how large the file is; the kubelet's memory must not depend on that. */
 const fileMaxBytes = 1 << 20;
@@ -27,12 +27,7 @@ export function variableFromFile(
   if (volume === undefined) throw new OperatingError('CONTAINER_CONFIG', `cannot find volume "${volumeName}"`);
   let value: string | undefined;
   try {
-    const file = resolveInVolume(volume, path);
-    if (existsSync(file))
-      value = valueIn(
-        withOpened(volume, file, ({ fd }) => textOf(fd)),
-        key,
-      );
+    value = withResolved(volume, path, ({ pinned }) => pinned && valueIn(textOf(pinned), key));
   } catch (error) {
     const message = `couldn't parse env file "${path}": ${messageOf(error)}`;
     throw new OperatingError('CONTAINER_CONFIG', message, { cause: error });
@@ -41,11 +36,16 @@ export function variableFromFile(
   throw new OperatingError('CONTAINER_CONFIG', `environment variable key "${key}" not found in file "${path}"`);
 }
 
-function textOf(fd: number): string {
-  const bytes = Buffer.allocUnsafe(fileMaxBytes + 1);
-  const length = readSync(fd, bytes, 0, bytes.length, 0);
-  if (length > fileMaxBytes) throw new OperatingError('CONTAINER_CONFIG', `the file exceeds ${fileMaxBytes} bytes`);
-  return bytes.toString('utf8', 0, length).replaceAll('\r\n', '\n');
+function textOf(path: string): string {
+  if (!statSync(path).isFile()) throw new OperatingError('CONTAINER_CONFIG', 'it is not a regular file');
+  const [fd, bytes] = [openSync(path, 'r'), Buffer.allocUnsafe(fileMaxBytes + 1)];
+  try {
+    const length = readSync(fd, bytes, 0, bytes.length, 0);
+    if (length > fileMaxBytes) throw new OperatingError('CONTAINER_CONFIG', `the file exceeds ${fileMaxBytes} bytes`);
+    return bytes.toString('utf8', 0, length).replaceAll('\r\n', '\n');
+  } finally {
+    closeSync(fd);
+  }
 }
 
 /** The first assignment of a key wins. Messages never show the file's text, which may be secret. */
