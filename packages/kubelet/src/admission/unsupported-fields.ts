@@ -7,6 +7,7 @@ import { type Container, type Pod, type SecurityContext, type VolumeMount, podRe
 import { isRecord } from '@flotilla/base';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { sharedLimits } from '../pod/pod-limits.ts';
+import { exceededLimit } from '../pod/pod-size.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 
 /** The checks of one pod. Each finding is recorded as an event only once. */
@@ -36,15 +37,21 @@ export function createFieldChecks({ ignores, rejects, recordEvent }: FieldChecks
       recordEvent(pod, { type: 'Warning', reason: 'FieldsIgnored', message });
     },
     rejectionOf(pod, container) {
-      const fields = rejectedFields(pod, container, rejects);
-      if (fields.length === 0) return undefined;
-      const message = `This node does not support these fields: ${fields.join(', ')}`;
+      const message = rejectionMessage(pod, container, rejects);
+      if (message === undefined) return undefined;
       const rejection = { reason: 'FieldsRefused', message };
       if (!reportedRejections.has(message)) recordEvent(pod, { type: 'Warning', ...rejection });
       reportedRejections.add(message);
       return rejection;
     },
   };
+}
+
+function rejectionMessage(pod: Pod, container: Container, rejects: readonly string[]): string | undefined {
+  const limit = exceededLimit(pod, container);
+  if (limit !== undefined) return `This node does not support pods with more than ${limit}`;
+  const fields = rejectedFields(pod, container, rejects);
+  return fields.length > 0 ? `This node does not support these fields: ${fields.join(', ')}` : undefined;
 }
 
 function rejectedFields(pod: Pod, container: Container, rejects: readonly string[]): readonly string[] {

@@ -1,4 +1,5 @@
 /** A small pod spec can stand for gigabytes, by referring to one large value many times. The kubelet must not build those. */
+import type { Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 
 /** Counts bytes against a limit. @throws OperatingError `CONTAINER_CONFIG` */
@@ -13,7 +14,9 @@ export function sizeBudget(what: string, maxMebibytes: number): SizeBudget {
   };
 }
 
-/** Linux gives a program 2 MiB for its arguments and variables by default. */
-export function execBudget(what: string): SizeBudget {
-  return sizeBudget(`the container's ${what}`, 4);
+/** Linux gives a program 2 MiB for its arguments and variables by default. A pod with many containers gets less for each. */
+export function execBudget(what: string, pod?: Pod): SizeBudget {
+  const { containers = [], initContainers = [], ephemeralContainers = [] } = pod?.spec ?? {};
+  const count = containers.length + initContainers.length + ephemeralContainers.length;
+  return sizeBudget(`the container's ${what}`, count > 8 ? 1 : 4);
 }

@@ -17,7 +17,7 @@ import { prepareEmptyDir } from './empty-dir.ts';
 import { prepareHostPath } from './host-path.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodDirectories } from './pod-directories.ts';
-import { projectedFiles, projectionOf } from './projection.ts';
+import { projectedFiles, projectionBudget, projectionOf } from './projection.ts';
 import type { PodTokens } from './service-account-tokens.ts';
 import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
 
@@ -81,6 +81,8 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
   let written: Pod | undefined;
   /** The pod does not start before all volumes are there. */
   let isWaiting = false;
+  /** Renewed for each pass over the volumes. */
+  let spend = projectionBudget();
 
   /**
    * The watch begins before the first read, so that no change is missed; the watch also reports when an absent object
@@ -115,6 +117,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     const path = inMemory ?? directories.volumeOnDisk(uid, name);
     const files = await projectedFiles(projection, {
       pod,
+      spend,
       placement: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },
       read: (object) => read(object, signal),
       token: async (wanted) => (await tokens.get(pod, wanted, signal)).text,
@@ -176,6 +179,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       const paths = new Map<string, string>();
       isWaiting = true;
       csi.expectDriver(pod);
+      spend = projectionBudget();
       for (const volume of pod.spec.volumes ?? []) {
         const { name } = volume;
         // The runtime mounts an image when it creates a container.
@@ -191,6 +195,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       const untilRenewalMs = (): number => Math.max(0, tokens.renewAtMs() - clock.wallMs());
       const isCurrent = pod === written && ![...objects.values()].some(isStale);
       if (isWaiting || (isCurrent && untilRenewalMs() > 0)) return untilRenewalMs();
+      spend = projectionBudget();
       for (const volume of pod.spec.volumes ?? []) {
         const { name } = volume;
         const projection = projectionOf(volume);

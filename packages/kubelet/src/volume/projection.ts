@@ -13,7 +13,7 @@ import type {
 import { OperatingError } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../pod/config-objects.ts';
 import { fieldValue, resourceValue, type PodPlacement } from '../pod/downward-api.ts';
-import { sizeBudget } from '../pod/size-budget.ts';
+import { type SizeBudget, sizeBudget } from '../pod/size-budget.ts';
 import { insideVolume } from './sub-path.ts';
 
 export interface VolumeFile {
@@ -29,6 +29,8 @@ export type VolumeFiles = ReadonlyMap<string, VolumeFile>;
 export interface ProjectionSources {
   readonly pod: Pod;
   readonly placement: PodPlacement;
+  /** From `projectionBudget`. */
+  readonly spend: SizeBudget;
   read(name: ConfigObjectName): Promise<ConfigObject | undefined>;
   token(wanted: NonNullable<VolumeProjection['serviceAccountToken']>): Promise<string>;
 }
@@ -36,6 +38,11 @@ export interface ProjectionSources {
 const defaultFileMode = 0o644;
 /** Empty files take memory too. */
 const bytesPerFile = 512;
+
+/** One budget covers all volumes of a pod. */
+export function projectionBudget(): SizeBudget {
+  return sizeBudget("the files of the pod's volumes", 64);
+}
 
 /** Undefined for a volume that is made of something else. */
 export function projectionOf({ configMap, secret, downwardAPI, projected }: Volume): ProjectedVolumeSource | undefined {
@@ -56,10 +63,9 @@ export async function projectedFiles(
   sources: ProjectionSources,
 ): Promise<VolumeFiles> {
   const files = new Map<string, VolumeFile>();
-  const spend = sizeBudget('the files of the volume', 64);
   for (const projection of projections) {
     for (const { path, mode = defaultMode, ...file } of await filesOf(projection, sources)) {
-      spend(bytesPerFile + file.bytes.length);
+      sources.spend(bytesPerFile + file.bytes.length);
       files.set(insideVolume(path), { ...file, mode });
     }
   }

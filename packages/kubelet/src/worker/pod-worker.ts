@@ -26,6 +26,7 @@ import type { ContainerStops } from '../container/container-stops.ts';
 import type { KillRequest, PodFailure, RecordPodEvent } from '../pod/pod-events.ts';
 import { identityOf, type PodIdentity } from '../pod/pod-identity.ts';
 import { withPodLimits } from '../pod/pod-limits.ts';
+import { exceededLimit, truncatePod } from '../pod/pod-size.ts';
 import { isStatic } from '../pod/pod-source.ts';
 import { containerOf, graceSecondsOf } from '../pod/pod-spec.ts';
 import { readPodView, type PodView } from '../pod/pod-view.ts';
@@ -138,7 +139,7 @@ export class PodWorker {
 
   /** Takes the API server's latest version of the pod. */
   update(pod: Pod): void {
-    this.#pod = withPodLimits(pod);
+    this.#pod = withPodLimits(truncatePod(pod));
     this.#setDesired(pod.metadata.deletionTimestamp === undefined ? 'run' : 'remove');
   }
 
@@ -277,6 +278,7 @@ export class PodWorker {
 
   /** A volume that fails to refresh keeps its files. Returns the milliseconds until the next refresh. */
   async #refreshVolumes(): Promise<number> {
+    if (exceededLimit(this.#pod) !== undefined) return relistMs;
     try {
       return await this.#parts.volumes.refresh(this.#pod, this.#stopped.signal);
     } catch (error) {

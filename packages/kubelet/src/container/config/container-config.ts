@@ -72,7 +72,7 @@ export interface ContainerInput extends MountSources {
 /** @throws OperatingError `CONTAINER_CONFIG` */
 export function containerConfig(input: ContainerInput): ContainerConfig {
   const { pod, container, attempt, imageRef, variables, ownMounts, namespaces } = input;
-  const spend = execBudget('arguments');
+  const spend = execBudget('arguments', pod);
   const expandAll = (argv: readonly string[] | undefined): string[] =>
     (argv ?? []).map((argument) => expand(argument, variables, spend));
   return {

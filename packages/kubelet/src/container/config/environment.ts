@@ -25,7 +25,7 @@ export async function containerEnvironment(
 ): Promise<ReadonlyMap<string, string>> {
   const variables = new Map(serviceVariables(sources.pod, sources.services));
   const namespace = sources.pod.metadata.namespace ?? 'default';
-  const spend = execBudget('variables');
+  const spend = execBudget('variables', sources.pod);
   const define = (name: string, value: string): void => {
     spend(name.length + value.length);
     variables.set(name, value);
