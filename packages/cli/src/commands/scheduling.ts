@@ -6,12 +6,13 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   builtinKinds,
+  events,
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
   pods,
 } from '@flotilla/api';
-import { createMemoryServer, keyOf } from '@flotilla/api-client';
+import { type ApiClient, createMemoryServer, keyOf } from '@flotilla/api-client';
 import { foreseeingKinds } from '@flotilla/apiserver';
 import { OperatingError, seededRandomness } from '@flotilla/base';
 import {
@@ -73,7 +74,8 @@ export async function whyPod({
     const snapshot = await readSnapshot(client, signal);
     const profile = await profileFor(pod.spec.schedulerName, snapshot, configFile);
     const explanations = explainPod(pod, tableOf(snapshot), profile, nominationsOf(snapshot));
-    return [headline(pod), '', ...explanationTables(explanations, pod.spec.nodeName), ...troubleOnNode(pod)].join('\n');
+    const tables = explanationTables(explanations, pod.spec.nodeName);
+    return [headline(pod), '', ...tables, ...troubleOnNode(pod), ...(await warningsOf(pod, client, signal))].join('\n');
   });
 }
 
@@ -89,6 +91,16 @@ function troubleOnNode(pod: Pod): readonly string[] {
   if ((pod.spec.nodeName ?? '') === '') return [];
   const readiness = readinessOf({ ...pod, kind: pods.kind });
   return readiness.state === 'ready' ? [] : ['', `The pod is not ready: ${readiness.why}`];
+}
+
+/** The latest Warning event of each reason. Some causes show nowhere else: `OnlyOneUser` explains many a crash loop. */
+async function warningsOf({ metadata, spec }: Pod, client: ApiClient, signal: AbortSignal): Promise<readonly string[]> {
+  if ((spec.nodeName ?? '') === '') return [];
+  const fieldSelector = `involvedObject.uid=${metadata.uid},type=Warning,reason!=FailedScheduling`;
+  const { items } = await client.resource(events).list({ namespace: metadata.namespace, fieldSelector, signal });
+  const inOrder = items.toSorted((a, b) => (a.lastTimestamp ?? '').localeCompare(b.lastTimestamp ?? ''));
+  const latest = new Map(inOrder.map(({ reason, message }) => [reason, `  ${reason}: ${message}`]));
+  return latest.size === 0 ? [] : ['', 'Warnings:', ...latest.values()];
 }
 
 function explanationTables(explanations: readonly NodeExplanation[], chosen: string | undefined): readonly string[] {

@@ -114,6 +114,7 @@ async function checkAll(t: Test): Promise<void> {
     compare(t, { containerd, sandbox: await observe(cluster, image) }, [...ofMachine, 'rootless', 'one uid']);
     const advice = await eventMessage(cluster, 'reason=OnlyOneUser');
     t.match(advice, new RegExp(`sudo usermod .* ${plainUid}$`), 'the advice names the user');
+    t.match((await cluster.flotilla('why', 'default')).stdout, `OnlyOneUser: ${advice}`, '`flotilla why` shows it');
   });
 }
 
