@@ -7,6 +7,7 @@ import { longTimeouts, startCluster } from './support/cluster.ts';
 import { missingTools } from './support/tools.ts';
 import { startRefusingProxy, testFailedPulls } from './workloads/failed-pulls.ts';
 import { imageTools, testImages } from './workloads/images.ts';
+import { startMirror, testMirror } from './workloads/mirror.ts';
 import { testStorage } from './workloads/storage.ts';
 
 const trial = await trySandbox();
@@ -16,6 +17,7 @@ t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
   const proxy = await startRefusingProxy(t);
   const cluster = await startCluster(t, {
     env: { HTTPS_PROXY: proxy.url },
+    registries: await startMirror(t),
     ...longTimeouts,
     ...sized({ small: { brains: 1, apiServers: 1 }, full: { brains: 3, apiServers: 2 } }),
     runtime: 'sandbox',
@@ -30,6 +32,7 @@ t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
     t.test('common images and servers', { skip: missingTools(...imageTools) }, async (t) =>
       testImages(t, await cluster.createNamespace('images')),
     ),
+    t.test('`images.registries` names a mirror', async (t) => testMirror(t, await cluster.createNamespace('mirror'))),
     t.test('images that are not pulled', async (t) =>
       testFailedPulls(t, await cluster.createNamespace('pulls'), proxy),
     ),

@@ -10,7 +10,7 @@ import { trySandbox } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 import { machineAddress } from '../networking/pod-network.ts';
 import { type Cluster, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { outputOf } from '../support/objects.ts';
+import { fetchText, kubectlOutput, outputOf, pollApi, serviceUrl, tryFetchText } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 
 const descriptors = 512;
@@ -46,6 +46,23 @@ async function assertServes(t: Test, cluster: Cluster, name: string): Promise<vo
   t.notMatch(cluster.printed(), 'EMFILE');
 }
 
+/** Returns the URLs of the userspace proxy, the ingress controller and the dashboard, once they serve. */
+async function openHttpListeners(cluster: Cluster): Promise<readonly string[]> {
+  const server =
+    "http.createServer((_, response) => response.end('hello')).listen(80); process.on('SIGTERM', process.exit)";
+  await kubectlOutput(cluster, 'run', 'web', '--image=none', '--command', '--', 'node', '-e', server);
+  await kubectlOutput(cluster, 'expose', 'pod', 'web', '--type=LoadBalancer', '--port=8080', '--target-port=80');
+  await kubectlOutput(cluster, 'create', 'ingress', 'web', '--default-backend=web:8080');
+  const path = 'jsonpath={.status.loadBalancer.ingress[0].ip}:{.status.loadBalancer.ingress[0].ports[0].port}';
+  let ingress = '';
+  await pollApi('the Ingress has an address', async () =>
+    /\d$/.test((ingress = await kubectlOutput(cluster, 'get', 'ingress', 'web', '-o', path))),
+  );
+  const proxies = [await serviceUrl(cluster), `http://${ingress}/`];
+  for (const url of proxies) await pollApi(`${url} serves`, async () => (await tryFetchText(url)) === 'hello');
+  return [...proxies, /Dashboard: (\S+)/.exec(cluster.printed())?.[1] ?? ''];
+}
+
 const trial = await trySandbox();
 const host = machineAddress();
 const skip = trial.works ? missingTools('kubectl', 'curl', 'nft', 'ss') : `${trial.reason}; ${trial.remedy}`;
@@ -55,13 +72,20 @@ t.test('no flood of connections takes the cluster down', { skip }, async (t) => 
   const cluster = await startCluster(t, shape);
 
   await t.test('a local user floods every port of the cluster', async (t) => {
+    const urls = await openHttpListeners(cluster);
     const { stdout } = await runCommand('ss', ['--no-header', '--tcp', '--listening', '--numeric', '--processes']);
     const own = stdout.split('\n').filter((line) => line.includes(`pid=${cluster.running().pid},`));
     const targets = own.map((line) => `tcp:${line.split(/\s+/)[3]}`);
-    t.ok(targets.length >= 4, targets.join(' '));
+    t.ok(targets.length >= 7, targets.join(' '));
+    for (const url of urls) t.ok(targets.includes(`tcp:${new URL(url).host}`), `${url} is among them`);
     const api = /https:\/\/([\d.]+:\d+)/.exec(readFileSync(cluster.kubeconfig, 'utf8'))?.[1];
     t.ok((await flood(t, process.execPath, holdConnections([...targets, `tls:${api}`]))) > 50);
     await assertServes(t, cluster, 'after-user');
+    t.match(
+      await Promise.all(urls.map(fetchText)),
+      ['hello', 'hello', /<html/],
+      'the proxy, the ingress and the dashboard serve',
+    );
   });
 
   const needsAddress = { skip: host === undefined && 'this machine has only loopback addresses' };

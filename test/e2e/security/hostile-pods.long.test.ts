@@ -11,6 +11,7 @@ import { startContainerdCluster } from '../../conformance/kubernetes/pods/contai
 import { type Cluster, startCluster } from '../support/cluster.ts';
 import { kubectlOutput, pollApi } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
+import { startMirror, testMirror } from '../workloads/mirror.ts';
 import { type Arena, baselineNamespace, podUntil, pushAttackerImage } from './hostile-pods/arena.ts';
 import { exhaustionAttacks } from './hostile-pods/exhaustion.ts';
 import { readingAttacks, startNeighbor } from './hostile-pods/reading.ts';
@@ -71,7 +72,8 @@ const image = skip === false ? await pushAttackerImage(t) : '';
 const shape = { isDefault: true, env: { NOTE: 'canary-environment' } };
 
 await t.test('the default cluster of an ordinary user', { skip }, async (t) => {
-  const cluster = await startCluster(t, shape);
+  const cluster = await startCluster(t, { ...shape, registries: await startMirror(t) });
+  await t.test('`up --registries` names a mirror', (t) => testMirror(t, cluster));
   await attack(t, { cluster, image, kind: 'user', hasCgroups: !isRoot && delegatedCgroup().length > 0 });
   await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
 });

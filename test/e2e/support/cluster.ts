@@ -46,6 +46,8 @@ export interface ClusterShape {
   readonly uid?: number;
   /** A manifest for `--apply`. */
   readonly apply?: string;
+  /** A `registries.yaml`: for `--registries` if `isDefault` is set, or else for the config. */
+  readonly registries?: string;
   /** The Node that runs it all. Default: the one at hand. */
   readonly node?: string;
   /** Added to the environment of `flotilla up`. */
@@ -177,6 +179,7 @@ function configOf(shape: ClusterShape, octet: number): unknown {
     metricsPorts: shape.metricsPorts,
     electionTtlSeconds: shape.electionTtlSeconds ?? 5,
     nodes: { monitorGraceSeconds: shape.monitorGraceSeconds ?? 10, keepPods: shape.keepPods ?? false },
+    ...(shape.registries !== undefined && { images: { registries: shape.registries } }),
     network: {
       podRange: `127.${octet}.0.0/17`,
       serviceRange: `127.${octet}.128.0/18`,
@@ -190,7 +193,8 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-e2e-'));
   const user = shape.keepsRoot === true ? {} : unprivilegedUser(flotillaCommand, shape.uid);
   const configFile = join(directory, 'e2e.yaml');
-  const configFlags = shape.isDefault === true ? [] : ['--config', configFile];
+  const registries = shape.registries === undefined ? [] : ['--registries', shape.registries];
+  const configFlags = shape.isDefault === true ? registries : ['--config', configFile];
   const state = join(directory, '.flotilla', shape.isDefault === true ? 'single' : 'e2e');
   const [runningFile, kubeconfig] = [join(state, 'running.json'), join(state, 'kubeconfig')];
   writeFileSync(configFile, stringify(configOf(shape, await claimLoopbackRange(t))), { mode: 0o644 });

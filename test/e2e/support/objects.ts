@@ -65,8 +65,19 @@ export async function untilReady(cluster: Cluster, count: number, selector?: str
 }
 
 /** The whole output of a pod that runs the script. */
-export async function outputOf(cluster: Cluster, name: string, script: string): Promise<string> {
-  await kubectlOutput(cluster, 'run', name, '--image=none', '--restart=Never', '--command', '--', 'sh', '-c', script);
+export async function outputOf(cluster: Cluster, name: string, script: string, image = 'none'): Promise<string> {
+  await kubectlOutput(
+    cluster,
+    'run',
+    name,
+    `--image=${image}`,
+    '--restart=Never',
+    '--command',
+    '--',
+    'sh',
+    '-c',
+    script,
+  );
   await pollApi(`${name} has ended`, async () => {
     const [pod] = await podsOf(cluster, `run=${name}`);
     return pod?.status?.phase === 'Succeeded' || pod?.status?.phase === 'Failed';

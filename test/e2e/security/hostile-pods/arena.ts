@@ -37,7 +37,7 @@ export interface HostilePod {
   /** A subroutine of `attacker.pl`, and its arguments. */
   readonly attack: readonly string[];
   readonly container?: Partial<Container>;
-  /** Its `volumes` are added to the two at /scratch and /memory. */
+  /** Its `volumes` are added to the two at /scratch and /memory, and its `containers` start after the attacker. */
   readonly spec?: Partial<PodSpec>;
 }
 
@@ -84,7 +84,10 @@ export async function launch(
       restartPolicy: 'Never',
       terminationGracePeriodSeconds: 0,
       ...spec,
-      containers: [{ name: 'main', image, command: attackerCommand(...attack), ...container, volumeMounts }],
+      containers: [
+        { name: 'main', image, command: attackerCommand(...attack), ...container, volumeMounts },
+        ...(spec.containers ?? []),
+      ],
       volumes: [...volumes, ...(spec.volumes ?? [])],
     },
   });
@@ -96,6 +99,12 @@ export async function podUntil({ cluster }: Arena, name: string, isReached: (pod
   const read = () => resource.get({ namespace: cluster.namespace, name });
   await pollApi(`the pod ${name} is in the expected state`, async () => isReached(await read()));
   return read();
+}
+
+/** Waits until the pod's first container is given a reason to wait, and returns its message. */
+export async function waitingMessageOf(arena: Arena, name: string): Promise<string | undefined> {
+  const messageOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state?.waiting?.message;
+  return messageOf(await podUntil(arena, name, (pod) => messageOf(pod) !== undefined));
 }
 
 /** Waits until a pod has ended, and proves that its program ran. Returns the rest of its output. */

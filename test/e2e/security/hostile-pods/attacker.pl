@@ -6,8 +6,8 @@ open(my $self, '<', $^X) or die "$^X: $!\n";
 read $self, my $header, 20;
 my $is_arm = unpack('x18 S', $header) == 183;
 my %numbers = (
-  add_key => [248, 217], exit => [231, 94], keyctl => [250, 219], memfd_create => [319, 279], mknodat => [259, 33],
-  mount => [165, 40], open_by_handle_at => [304, 265], syslog => [103, 116], unshare => [272, 97],
+  add_key => [248, 217], clone => [56, 220], exit => [231, 94], keyctl => [250, 219], memfd_create => [319, 279],
+  mknodat => [259, 33], mount => [165, 40], open_by_handle_at => [304, 265], syslog => [103, 116], unshare => [272, 97],
 );
 sub call { my ($name, @arguments) = @_; syscall($numbers{$name}[$is_arm ? 1 : 0], @arguments) }
 sub report { print "$_[0]: ", ($_[1] ? 'allowed' : 'denied'), "\n" }
@@ -103,6 +103,18 @@ sub inspect_init {
   report('files of the node', -e '/proc/1/root/run/netns');
 }
 
+# Reads the mount table of every process until the last container of the pod has written /scratch/done.
+sub watch_mounts {
+  my $has_seen;
+  until (-e '/scratch/done') {
+    $has_seen ||= grep { slurp("/proc/$_/mountinfo") =~ m{ /run/perl } } grep { /^\d+$/ } names_in('/proc');
+    select undef, undef, undef, 0.002;
+  }
+  report('mounts of the node', $has_seen);
+}
+
+sub make_link { symlink $_[0], '/scratch/link' or die "symlink: $!\n" }
+
 # The mode is the one that it has already.
 sub change_null { report('chmod of the null device', chmod 0666, '/proc/self/fd/0') }
 
@@ -131,6 +143,8 @@ sub hoard { $hoards{ $_[0] }->(); idle() }
 sub write_file { open our $held, '>', $_[0] or die "$_[0]: $!\n"; fill($held, 4) }
 sub hold_file { write_file(@_); idle() }
 sub hold_unlinked { write_file(@_); unlink $_[0]; idle() }
+# CLONE_VM, CLONE_SIGHAND and CLONE_THREAD, but not CLONE_FILES. CLONE_VFORK leaves the stack to the new thread.
+sub hold_in_thread { call('clone', 0x14900, 0, 0, 0, 0) == 0 or die "clone: $!\n"; hold_unlinked('/tmp/hoard') }
 sub hold_odd_name { hold_file("/tmp/\xff") }
 sub hold_in_chroot { write_file('/tmp/hoard'); unlink '/tmp/hoard'; chroot '/tmp' or die; idle() }
 

@@ -1,7 +1,17 @@
 /** A pod that Pod Security `baseline` admits can't take the cluster down: its limits hold. */
 import type { Pod } from '@flotilla/api';
+import { sized } from '@flotilla/base/test/support/test-run';
 import { apply, kubectlOutput } from '../../support/objects.ts';
-import { type Attack, type HostilePod, attackerCommand, launch, linesOf, outcomeOf, podUntil } from './arena.ts';
+import {
+  type Attack,
+  type HostilePod,
+  attackerCommand,
+  launch,
+  linesOf,
+  outcomeOf,
+  podUntil,
+  waitingMessageOf,
+} from './arena.ts';
 
 const exitOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state?.terminated;
 const memory = { resources: { limits: { memory: '32Mi' } } };
@@ -14,6 +24,7 @@ const storageAttacks: Readonly<Record<string, HostilePod>> = {
   'an unlinked file': { attack: ['hold_unlinked', '/tmp/hoard'] },
   'an unlinked file in an emptyDir': { attack: ['hold_unlinked', '/scratch/hoard'] },
   'an unlinked file of a process in a chroot': { attack: ['hold_in_chroot'] },
+  "an unlinked file in a thread's own descriptor table": { attack: ['hold_in_thread'] },
   'a file whose name is not UTF-8': { attack: ['hold_odd_name'] },
   'the termination log': { attack: ['hold_file', '/dev/termination-log'] },
   '/etc/hosts': { attack: ['hold_file', '/etc/hosts'] },
@@ -69,8 +80,9 @@ export const exhaustionAttacks: readonly Attack[] = [
       const large = { name: 'V0', value: 'x'.repeat(100_000) };
       const doubling = Array.from({ length: 40 }, (_, n) => ({ name: `V${n + 1}`, value: `$(V${n})$(V${n})` }));
       await apply(arena.cluster, { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'large' }, data: large });
-      const items = Array.from({ length: 1000 }, (_, n) => ({ key: 'value', path: String(n) }));
-      const volumes = [{ name: 'large', configMap: { name: 'large', items } }];
+      const items = Array.from({ length: 400 }, (_, n) => ({ key: 'value', path: String(n) }));
+      // Each of these is below the limit.
+      const volumes = ['large', 'twin'].map((name) => ({ name, configMap: { name: 'large', items } }));
       const bombs: readonly (readonly [Omit<HostilePod, 'attack'>, string])[] = [
         [{ container: { env: [large, ...doubling] } }, 'variables exceed 4 MiB'],
         [{ container: { env: [large], args: items.map(() => '$(V0)') } }, 'arguments exceed 4 MiB'],
@@ -80,6 +92,26 @@ export const exhaustionAttacks: readonly Attack[] = [
         const name = await launch(arena, { attack: ['idle'], ...bomb });
         const { status } = await podUntil(arena, name, (pod) => JSON.stringify(pod.status).includes(message));
         t.equal(status?.phase, 'Pending', message);
+      }
+    },
+  },
+  {
+    name: 'a pod with hundreds of containers or volumes is refused',
+    appliesTo: ({ kind }) => kind === 'user',
+    async run(t, arena) {
+      const names = Array.from({ length: sized({ small: 300, full: 5000 }) }, (_, n) => `n${n}`);
+      const sources = names.map((name) => ({ configMap: { name, optional: true } }));
+      const crowds: Readonly<Record<string, Omit<HostilePod, 'attack'>>> = {
+        '64 containers': { spec: { containers: names.map((name) => ({ name, image: arena.image })) } },
+        '256 volumes': { spec: { volumes: names.map((name) => ({ name, emptyDir: {} })) } },
+        '256 volumes and projected sources': { spec: { volumes: [{ name: 'all', projected: { sources } }] } },
+        '256 volumeMounts': {
+          container: { volumeMounts: names.map((name) => ({ name: 'scratch', mountPath: `/${name}` })) },
+        },
+      };
+      for (const [limit, crowd] of Object.entries(crowds)) {
+        const name = await launch(arena, { attack: ['idle'], ...crowd });
+        t.match(await waitingMessageOf(arena, name), `does not support pods with more than ${limit}`);
       }
     },
   },

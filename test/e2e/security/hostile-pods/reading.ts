@@ -6,8 +6,9 @@ import { statSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, type ListenOptions, createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
+import type { Container } from '@flotilla/api';
 import { apply, kubectlOutput, pollApi } from '../../support/objects.ts';
-import { type Arena, type Attack, launch, linesOf, podUntil } from './arena.ts';
+import { type Arena, type Attack, attackerCommand, launch, linesOf, waitingMessageOf } from './arena.ts';
 
 /** Starts the pod that the attackers go after, and returns its name. It has a canary in each place that a pod can have. */
 export async function startNeighbor(arena: Arena): Promise<string> {
@@ -47,6 +48,16 @@ function allDenied(t: Test, lines: readonly string[], count: number): void {
   t.equal(lines.length, count, 'each way was tried');
 }
 
+/** Another container of the attacker's pod. */
+function beside({ image }: Arena, name: string, ...attack: readonly string[]): Container {
+  return {
+    name,
+    image,
+    command: attackerCommand(...attack),
+    volumeMounts: [{ name: 'scratch', mountPath: '/scratch' }],
+  };
+}
+
 /** The attacker has a canary of its own, which shows that its search works. */
 const thief = { attack: ['steal'], container: { env: [{ name: 'NOTE', value: 'canary-own' }] } };
 
@@ -67,6 +78,32 @@ export const readingAttacks: readonly Attack[] = [
     name: 'the init process of a shared PID namespace shows nothing of the node',
     async run(t, arena) {
       allDenied(t, await linesOf(arena, { attack: ['inspect_init'], spec: { shareProcessNamespace: true } }), 3);
+    },
+  },
+  {
+    name: 'a container that starts in a shared PID namespace does not show the mounts of the node',
+    appliesTo: ({ kind }) => kind !== 'containerd',
+    async run(t, arena) {
+      const containers = [
+        beside(arena, 'first', 'inspect_stdin'),
+        beside(arena, 'last', 'write_file', '/scratch/done'),
+      ];
+      allDenied(
+        t,
+        await linesOf(arena, { attack: ['watch_mounts'], spec: { shareProcessNamespace: true, containers } }),
+        1,
+      );
+    },
+  },
+  {
+    name: 'a subPath through a symlink does not tell whether a path exists on the machine',
+    async run(t, arena) {
+      const container = { volumeMounts: [{ name: 'scratch', mountPath: '/probe', subPath: 'link' }] };
+      for (const target of ['/etc', '/absent']) {
+        const initContainers = [beside(arena, 'link', 'make_link', target)];
+        const name = await launch(arena, { attack: ['idle'], container, spec: { initContainers } });
+        t.equal(await waitingMessageOf(arena, name), 'the path "link" escapes the volume through a symlink', target);
+      }
     },
   },
   {
@@ -104,12 +141,7 @@ export const readingAttacks: readonly Attack[] = [
     appliesTo: ({ kind }) => kind !== 'containerd',
     async run(t, arena) {
       const name = await launch(arena, { attack: ['none'], container: { image: 'none', command: ['ls', '/opt'] } });
-      const { status } = await podUntil(
-        arena,
-        name,
-        (pod) => pod.status?.containerStatuses?.[0]?.state?.waiting?.message !== undefined,
-      );
-      t.match(status?.containerStatuses?.[0]?.state?.waiting?.message, /baseline/);
+      t.match(await waitingMessageOf(arena, name), /baseline/);
       await kubectlOutput(arena.cluster, 'delete', 'pod', name, '--wait=false');
     },
   },

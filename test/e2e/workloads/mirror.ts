@@ -1,0 +1,24 @@
+/** A plain-HTTP mirror of Docker Hub, named in a `registries.yaml`. */
+import { chmodSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Test } from 'tap';
+import { busyboxEntries, tarOf, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
+import { serveImage } from '@flotilla/oci/test/support/memory-registry';
+import type { Cluster } from '../support/cluster.ts';
+import { outputOf } from '../support/objects.ts';
+
+/** Returns the path of the `registries.yaml`. */
+export async function startMirror(t: Test): Promise<string> {
+  const tar = await tarOf([...busyboxEntries(), { name: 'origin', text: 'mirror' }]);
+  // Only the file allows this loopback address.
+  const host = await serveImage(t, [{ tar }], '127.0.0.2');
+  const directory = temporaryDirectory(t);
+  chmodSync(directory, 0o755);
+  const file = join(directory, 'registries.yaml');
+  writeFileSync(file, `mirrors: { docker.io: { endpoint: ['http://${host}'] } }`, { mode: 0o644 });
+  return file;
+}
+
+export async function testMirror(t: Test, cluster: Cluster): Promise<void> {
+  t.equal(await outputOf(cluster, 'mirrored', 'cat /origin', 'busybox:1'), 'mirror');
+}
