@@ -1,6 +1,6 @@
 /**
  * The cost of 110 idle pods on a node of the sandbox runtime: CPU time and memory of the kubelet, and the memory of all our processes on the
- * node. Those are the kubelet, the proxy, the log process and the containers' waiters.
+ * node. Those are the kubelet, the proxy, the DNS server, and their children: the log process and the containers' waiters.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -8,7 +8,7 @@ import { descendantsOf } from '@flotilla/linux';
 import { type Cluster, runCommand, startCluster } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
 import type { Benchmark } from './benchmark.ts';
-import { cpuSecondsOf, memoryOf } from './proc.ts';
+import { cpuSecondsOf, memoryOf, pssAloneMiB } from './proc.ts';
 import { Samples } from './samples.ts';
 
 const fullCount = 110;
@@ -43,12 +43,13 @@ export const benchmark: Benchmark = {
         samples.add({ name: `${name}: CPU`, side: 'flotilla', unit: '% of a core', goal: cpuGoal }, cpuPercent);
         samples.add({ name: `${name}: RSS`, side: 'flotilla', unit: 'MiB', goal: memoryGoal }, rssMiB);
         samples.add({ name: `${name}: PSS`, side: 'flotilla', unit: 'MiB' }, pssMiB);
-        const helpers = descendantsOf(pid).filter((one) => !isPodProgram(one));
-        const nodeMiB = pssOf([pid, cluster.pidOf('node-1-proxy'), ...helpers]);
-        samples.add({ name: `${helpers.length} helper processes: PSS`, side: 'flotilla', unit: 'MiB' }, pssOf(helpers));
+        const daemons = ['node-1', 'node-1-proxy', 'dns'].map((one) => cluster.pidOf(one));
+        const helpers = daemons.flatMap(descendantsOf).filter((one) => !isPodProgram(one));
+        const memory = { side: 'flotilla', unit: 'MiB' } as const;
+        samples.add({ name: `${helpers.length} helper processes: PSS alone`, ...memory }, pssAloneMiB(helpers));
         samples.add(
-          { name: 'all processes of the node: PSS', side: 'flotilla', unit: 'MiB', goal: nodeMemoryGoal },
-          nodeMiB,
+          { name: 'all processes of the node: PSS alone', ...memory, goal: nodeMemoryGoal },
+          pssAloneMiB([...daemons, ...helpers]),
         );
         say(`${cpuPercent.toFixed(1)} % of a core, ${Math.round(rssMiB)} MiB resident`);
       }
@@ -59,10 +60,6 @@ export const benchmark: Benchmark = {
 
 function isPodProgram(pid: number): boolean {
   return readFileSync(`/proc/${pid}/comm`, 'utf8') === 'sleep\n';
-}
-
-function pssOf(pids: readonly number[]): number {
-  return pids.reduce((sum, pid) => sum + memoryOf(pid).pssMiB, 0);
 }
 
 async function fill({ kubeconfig }: Cluster, podCount: number): Promise<void> {

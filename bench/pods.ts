@@ -1,112 +1,23 @@
-/**
- * Measures the start of 20 pods at once on one node, until all run. Their small image is already on the node. The sandbox and containerd
- * with runc and CNI alternate, each under our kubelet. The CPU time is that of the kubelet, the runtime and everything that starts the
- * pods.
- */
-import { join } from 'node:path';
-import { pods } from '@flotilla/api';
-import { endAll, systemClock } from '@flotilla/base';
-import type { NodeRuntime } from '@flotilla/cri';
-import { openImageLibrary } from '@flotilla/oci';
-import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
-import { startContainerd, testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
-import { type KubeletBench, main, openKubelet } from '@flotilla/kubelet/test/support/kubelet-bench';
-import type { Teardown } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+/** Runs `pod-starts.ts` in a network namespace of its own, because containerd's CNI plugins change links, routes and sysctls. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import type { Benchmark, Row } from './benchmark.ts';
-import { cpuSecondsBelow, cpuSecondsOf } from './proc.ts';
-import { Samples } from './samples.ts';
 
-const fullCount = 20;
-const goal = { of: 'ratio', is: 'at least', bound: 2 } as const;
-
-interface Side {
-  readonly side: Row['side'];
-  readonly node: KubeletBench;
-}
+const program = fileURLToPath(new URL('./pod-starts.js', import.meta.url));
 
 export const benchmark: Benchmark = {
   runs: 5,
-  async run({ runs, scale = 1, say }) {
-    const podsAtOnce = Math.ceil(fullCount * scale);
+  async run({ runs, scale = 1 }) {
     if (withContainerd.skip !== false) throw new Error(`there is nothing to measure beside: ${withContainerd.skip}`);
-    const samples = new Samples();
-    await withScope(async (scope) => {
-      const containerd = await startContainerd();
-      scope.teardown(() => containerd.close());
-      const openRuntime = (): Promise<NodeRuntime> => containerd.open();
-      const sides: readonly Side[] = [
-        { side: 'flotilla', node: await openSandboxKubelet(scope, containerd.archive) },
-        { side: 'containerd', node: await openKubelet(scope, { openRuntime }) },
-      ];
-      // The first start of each side fills caches and unpacks the image.
-      for (const { node } of sides) await startPods(node, { count: 1, name: 'first' });
-      for (let run = 0; run < runs; run++) {
-        for (const { side, node } of sides) {
-          const { seconds, cpuSeconds } = await startPods(node, { count: podsAtOnce, name: `run-${run}` });
-          samples.add({ name: 'starts of pods', side, unit: '/s', goal }, podsAtOnce / seconds);
-          samples.add({ name: 'CPU of a start', side, unit: 'ms' }, (1000 * cpuSeconds) / podsAtOnce);
-          say(`${side}: ${podsAtOnce} pods in ${seconds.toFixed(2)} s, with ${cpuSeconds.toFixed(2)} s of CPU`);
-        }
-      }
+    const argv = ['setpriv', '--pdeathsig=TERM', process.execPath, program, String(runs), String(scale)];
+    const child = spawn('unshare', ['--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...argv], {
+      stdio: ['ignore', 'pipe', 'inherit'],
     });
-    return samples.rows();
+    const [output] = await Promise.all([text(child.stdout), once(child, 'close')]);
+    if (child.exitCode !== 0) throw new Error(`${program} failed`);
+    return JSON.parse(output) as Row[];
   },
 };
-
-function openSandboxKubelet(scope: Teardown, archive: string): Promise<KubeletBench> {
-  return openKubelet(scope, {
-    podCidr: '10.244.0.0/24',
-    async openRuntime({ clusterId, nodeName, dataDirectory, logger }) {
-      const imageDirectory = join(dataDirectory, 'images');
-      const library = openImageLibrary({ directory: imageDirectory, clock: systemClock });
-      await library.load(archive);
-      await library.close();
-      const namespaces = await openClusterNamespaces();
-      const runtime = await openSandboxRuntime({
-        namespaces,
-        directory: join(dataDirectory, 'runtime'),
-        owner: { clusterId, nodeName },
-        podCidr: '10.244.0.0/24',
-        imageDirectory,
-        clock: systemClock,
-        logger,
-      });
-      return { ...runtime, close: () => endAll([() => runtime.close(), () => namespaces.close()]) };
-    },
-  });
-}
-
-interface Start {
-  readonly count: number;
-  readonly name: string;
-}
-
-/** Starts pods, and removes them after the measurement. */
-async function startPods(node: KubeletBench, { count, name }: Start) {
-  const names = Array.from({ length: count }, (_, i) => `${name}-${i}`);
-  const startedAtMs = performance.now();
-  const cpuBefore = cpuSeconds();
-  const containers = [main(['sleep', '86399'], { image: testImage })];
-  await Promise.all(names.map((one) => node.createPod(one, { containers, terminationGracePeriodSeconds: 0 })));
-  await untilAll(node, (phases) => phases.length === count && phases.every((phase) => phase === 'Running'));
-  const measured = { seconds: (performance.now() - startedAtMs) / 1000, cpuSeconds: cpuSeconds() - cpuBefore };
-  await Promise.all(names.map((one) => node.deletePod(one, 0)));
-  await untilAll(node, (phases) => phases.length === 0);
-  return measured;
-}
-
-/** CPU seconds of this process, which contains the kubelets, and of all processes that it started. */
-function cpuSeconds(): number {
-  return cpuSecondsOf(process.pid) + cpuSecondsBelow(process.pid);
-}
-
-async function untilAll(
-  node: KubeletBench,
-  holds: (phases: readonly (string | undefined)[]) => boolean,
-): Promise<void> {
-  const resource = node.client.resource(pods);
-  while (!holds((await resource.list({ namespace: 'default' })).items.map(({ status }) => status?.phase))) {
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-}

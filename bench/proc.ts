@@ -1,5 +1,5 @@
 /** Reads the CPU seconds and the memory of processes from /proc. Linux only. */
-import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, readSync, readdirSync, writeFileSync } from 'node:fs';
 
 /** `USER_HZ`: the unit of the times in /proc/<pid>/stat, the same on every Linux that Node runs on. */
 const ticksPerSecond = 100;
@@ -96,4 +96,30 @@ export function memoryOfRunning(pid: number): Memory | undefined {
   if (!text) return undefined;
   const mebibytes = (name: string): number => Number(new RegExp(`^${name}: +(\\d+) kB$`, 'm').exec(text)?.[1]) / 1024;
   return { rssMiB: mebibytes('Rss'), pssMiB: mebibytes('Pss'), anonymousMiB: mebibytes('Anonymous') };
+}
+
+const pageBytes = 4096;
+
+/**
+ * The PSS that the processes would have together on a machine of their own. Their real PSS is less, because any other
+ * Node process takes a share of the binary.
+ */
+export function pssAloneMiB(pids: readonly number[]): number {
+  const filePages = new Set(pids.flatMap(filePagesOf));
+  return pids.reduce((sum, pid) => sum + memoryOf(pid).anonymousMiB, (filePages.size * pageBytes) / 2 ** 20);
+}
+
+/** The resident pages of files that a process maps, each as device, inode and index. */
+function filePagesOf(pid: number): readonly string[] {
+  const mappings = (readProc(pid, 'maps') ?? '').matchAll(/^(\w+)-(\w+) \S+ (\w+) (\S+ [1-9]\d*) /gm);
+  const pagemap = openSync(`/proc/${pid}/pagemap`, 'r');
+  const pages = [...mappings].flatMap(([, start, end, offset, file]) => {
+    const [first = 0, last = 0, skipped = 0] = [start, end, offset].map((hex) => Number(`0x${hex}`) / pageBytes);
+    const entries = new BigUint64Array(last - first);
+    readSync(pagemap, entries, 0, entries.byteLength, first * 8);
+    // Bit 63: resident. Bit 61: not a private copy.
+    return [...entries].flatMap((entry, page) => (entry >> 61n === 0b101n ? `${file} ${skipped + page}` : []));
+  });
+  closeSync(pagemap);
+  return pages;
 }
