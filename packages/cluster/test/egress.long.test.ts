@@ -75,12 +75,15 @@ for at; do
   { exec 3<>/dev/$at && { [[ $at = tcp* ]] || echo >&3; } && head -n 1 <&3; } 2>&1 | sed -n '1s/.*: //; 1p'
 done`;
 
-/** Opens 30 connections and UDP flows, prints how many connections are open, and runs its arguments meanwhile. */
+/** Opens 30 connections and UDP flows, sends a datagram of many fragments, prints how many connections are open, and runs its arguments meanwhile. */
 const hold = `
+exec {udp}>/dev/udp/${hosts[0]}/${port + 1}
+echo >&$udp
 for i in {1..30}; do
   exec {tcp}<>/dev/tcp/${hosts[0]}/${port + 1} && ((open++))
   echo > /dev/udp/${hosts[0]}/${port + 1}
 done 2>/dev/null
+head -c 60000 /dev/urandom | dd bs=60000 iflag=fullblock status=none >&$udp
 echo $open
 "$@"`;
 
@@ -153,6 +156,9 @@ async function testProvider(t: Test, name: EgressProviderName, cluster: Namespac
   const askUdp = (...args: string[]): Promise<string> => inside(process.execPath, '-e', askByUdp, ...args);
 
   await t.test('a connection succeeds or fails as on the machine', async (t) => {
+    // pasta passes on no other error.
+    if (name === 'pasta')
+      return void t.equal(await inside(...probing(openPort, `tcp/${hosts[0]}/5432`)), 'open\nConnection refused');
     const targets = [
       ...hosts.flatMap((host) => [`tcp/${host}/${port}`, `tcp/${host}/5432`, `udp/${host}/5432`]),
       ...['198.51.100.1', '203.0.113.1', '2001:db8:1::1', '2001:db8:2::1'].map((host) => `tcp/${host}/80`),
@@ -172,7 +178,9 @@ async function testProvider(t: Test, name: EgressProviderName, cluster: Namespac
   await t.test('one flow carries datagrams of any size', async (t) => {
     for (const host of hosts) {
       senders.length = 0;
-      t.equal(await askUdp(host, '1', '0', '100', '65507'), 'true\ntrue\ntrue');
+      // pasta carries no fragments.
+      const largest = name === 'pasta' ? '1400' : '65507';
+      t.equal(await askUdp(host, '1', '0', '100', largest), 'true\ntrue\ntrue');
       t.equal(new Set(senders).size, 1);
     }
   });
@@ -193,7 +201,7 @@ async function testProvider(t: Test, name: EgressProviderName, cluster: Namespac
     await until(async () => (await onSecond(...probing(openPort))) === 'open');
   });
 
-  const command = name === 'built-in' ? 'IPv4 packets' : name;
+  const command = { 'built-in': 'IPv4 packets', pasta: 'pas(ta|st)', slirp4netns: name }[name];
   await t.test('it is restarted when it dies, and ends when it is closed', async (t) => {
     const [pid] = childrenLike(command);
     if (pid === undefined) throw new Error('the provider does not run');
@@ -250,11 +258,7 @@ async function check(t: Test): Promise<void> {
   await t.test('slirp4netns', needs('slirp4netns'), (t) => testProvider(t, 'slirp4netns', cluster, senders));
   await t.test('the built-in proxy', (t) => testProvider(t, 'built-in', cluster, senders));
 
-  await t.test('pasta is used only if it refuses a closed port', needs('pasta'), async (t) => {
-    const { provider } = await start(t, { candidates: ['pasta', 'built-in'] });
-    t.equal(await inside(...probing(openPort, `tcp/${hosts[0]}/5432`)), 'open\nConnection refused', provider);
-    t.equal(childrenLike('pas(ta|st)').length, provider === 'pasta' ? 1 : 0);
-  });
+  await t.test('pasta', needs('pasta'), (t) => testProvider(t, 'pasta', cluster, senders));
 
   await t.test('the built-in proxy ends silent flows, and the oldest of a pod that has too many', async (t) => {
     const clock = createManualClock();

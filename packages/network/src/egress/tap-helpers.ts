@@ -8,7 +8,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { assert, codeOf, endAfter, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { assert, endAfter, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 import { type ProviderChild, startChild } from './child.ts';
@@ -17,6 +17,7 @@ import type { GatewayNamespace, Provider, ProviderContext } from './provider.ts'
 /** Link-local, so that it hides no network of the machine. The router's address is fixed in slirp4netns. */
 const link = { cidr: '169.254.243.0/24', address: '169.254.243.100', router: '169.254.243.2' };
 const rules = readScript(new URL('./tap-rules.sh', import.meta.url));
+const pastaRules = readScript(new URL('./pasta-rules.sh', import.meta.url));
 /** pasta drops the capabilities that it would need to open another process's namespace, and closes all but 0, 1 and 2. */
 const networkOnStdin = '/proc/self/fd/0';
 
@@ -64,7 +65,7 @@ export const startPasta: Provider = async (context) => {
     ]);
     const isReady = (): boolean => existsSync(pidFile) && readFileSync(pidFile).length > 0;
     while (!isReady()) await helper.unlessEnded(sleep(systemClock, 5));
-    await checkRefuses(context.gateway).catch((error: unknown) => endAfter(error, [() => helper.close()]));
+    await checkForwards(context.gateway).catch((error: unknown) => endAfter(error, [() => helper.close()]));
     return helper;
   } finally {
     rmSync(directory, { recursive: true, force: true });
@@ -76,7 +77,8 @@ async function startHelper(context: ProviderContext, program: string, args: read
   const directories = (toolEnvironment()['PATH'] ?? '').split(':');
   if (!directories.some((directory) => existsSync(join(directory, program)))) throw new Error('it is not installed');
   const ranges = [...internal, link.cidr].join(', ');
-  await gateway.run(rules, [link.address, link.router, ranges, String(limits.connections), String(limits.udpFlows)]);
+  const script = program === 'pasta' ? `${rules}\n${pastaRules}` : rules;
+  await gateway.run(script, [link.address, link.router, ranges, String(limits.connections), String(limits.udpFlows)]);
   const network = openSync(gateway.network, 'r');
   try {
     const argv = ['setpriv', '--pdeathsig=KILL', program, ...args];
@@ -86,20 +88,19 @@ async function startHelper(context: ProviderContext, program: string, args: read
   }
 }
 
-const trialTimeoutMs = 250;
+const trialTimeoutMs = 15_000;
 
-/** Old versions of pasta, such as Debian 12's, let a connection to a closed port hang. */
-async function checkRefuses({ dial }: GatewayNamespace): Promise<void> {
+/** pasta's versions differ much, so it is tried with a connection to the machine. */
+async function checkForwards({ dial }: GatewayNamespace): Promise<void> {
   const addresses = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const host = addresses.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;
   if (host === undefined) throw new Error('the machine has no IPv4 address');
-  const server = createServer().listen(0, host);
+  const server = createServer((socket) => socket.on('error', () => socket.destroy()).resume()).listen(0, host);
   await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  const outcome = await dial({ host, port }, { signal: timeoutSignal(trialTimeoutMs) }).then(
-    (socket) => void socket.destroy(),
-    codeOf,
-  );
-  if (outcome !== 'ECONNREFUSED') throw new Error('it does not refuse a connection to a closed port');
+  try {
+    const { port } = server.address() as AddressInfo;
+    (await dial({ host, port }, { signal: timeoutSignal(trialTimeoutMs) })).destroy();
+  } finally {
+    server.close();
+  }
 }

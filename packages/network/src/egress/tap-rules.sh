@@ -23,6 +23,8 @@ table ip egress {
   }
 }
 END
+# Left by pasta-rules.sh.
+nft delete table netdev egress 2>/dev/null || :
 # Connections between nodes need no tracking here.
 bridged=/proc/sys/net/bridge/bridge-nf-call-iptables
 if [ -e $bridged ]; then echo 0 > $bridged; fi
