@@ -96,7 +96,10 @@ async function httpServer(options: MetricsServerOptions): Promise<Server> {
 async function respond({ endpoints, secure }: MetricsServerOptions, request: IncomingMessage): Promise<PlainResponse> {
   const [path = ''] = (request.url ?? '').split('?', 1);
   const endpoint = endpoints.get(path);
-  const rejection = secure && endpoint?.isPublic !== true ? await rejectionOf(secure.access, request, path) : undefined;
+  // Every user may get some paths of the API server, such as `/api/*`. That must not count here.
+  const reviewed = endpoint ? path : '/metrics';
+  const rejection =
+    secure && endpoint?.isPublic !== true ? await rejectionOf(secure.access, request, reviewed) : undefined;
   return rejection ?? endpoint?.respond() ?? { code: 404, text: '404 page not found' };
 }
 
