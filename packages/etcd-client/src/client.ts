@@ -32,7 +32,8 @@ export interface EtcdClientOptions {
   readonly isHeavyWriter?: boolean;
   /**
    * For a client beside a member: uses the first endpoint whenever it is a voter that has a leader, and the others only
-   * meanwhile. It then does not follow the leader. Default: false.
+   * meanwhile. It then does not follow the leader, and refuses endpoints with another cluster ID than the first that
+   * answered. Default: false.
    */
   readonly prefersFirst?: boolean;
   readonly clock?: Clock;
@@ -61,8 +62,8 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
   const clock = options.clock ?? systemClock;
   const randomness = options.randomness ?? systemRandomness;
   const logger = options.logger ?? silentLogger;
-  const endpoints = createEndpoints({ endpoints: options.endpoints, tls: options.tls, randomness, logger });
-  const { isHeavyWriter = false, prefersFirst = false } = options;
+  const { tls, isHeavyWriter = false, prefersFirst = false } = options;
+  const endpoints = createEndpoints({ endpoints: options.endpoints, tls, pinsCluster: prefersFirst, randomness, logger });
   if (prefersFirst) preferFirst(endpoints, clock);
   const caller = createCaller({
     endpoints,

@@ -21,6 +21,7 @@ import {
   openChannel,
   watchService,
 } from '@flotilla/wire';
+import { type ClusterPin, createClusterPin } from './cluster-pin.ts';
 
 /** An endpoint that has not taken the connection after this time is passed over, if there is another. */
 const connectTimeoutMs = 1000;
@@ -38,7 +39,8 @@ export interface Endpoint {
   /**
    * Connects to the endpoint, if it is not connected. Resolves early when the signal is aborted.
    * @throws RpcError `UNAVAILABLE` (as a rejection) when the endpoint neither accepts nor refuses the connection within
-   * `timeoutMs` (a second at most). A member that has not caught up behaves like that. Nothing was sent then.
+   * `timeoutMs` (a second at most). A member that has not caught up behaves like that. Nothing was sent then. With
+   * `pinsCluster`, also unless it shows that it belongs to the cluster.
    */
   connect(limits: ConnectLimits): Promise<void>;
   /** Ends the connection. The calls on it fail with `UNAVAILABLE`, and the next call connects anew. */
@@ -65,6 +67,8 @@ export interface Endpoints {
 export interface EndpointsOptions {
   readonly endpoints: readonly string[];
   readonly tls: ChannelTls | undefined;
+  /** Whether `connect` refuses an endpoint with another cluster ID than the first that answered. */
+  readonly pinsCluster: boolean;
   readonly randomness: Randomness;
   readonly logger: Logger;
 }
@@ -75,7 +79,8 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
     name,
     channel: openChannel(tls ? { target, tls } : { target }),
   }));
-  const endpoints = channels.map(({ name, channel }) => connectEndpoint(name, channel));
+  const pin = options.pinsCluster ? createClusterPin() : undefined;
+  const endpoints = channels.map(({ name, channel }) => connectEndpoint(name, channel, pin));
   const closing = new AbortController();
   // Calls to all endpoints may listen to this signal at the same time.
   setMaxListeners(0, closing.signal);
@@ -91,6 +96,7 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
   const use = (index: number): void => {
     const left = moving;
     inUse = index;
+    pin?.recheck();
     moving = new AbortController();
     left.abort();
   };
@@ -124,11 +130,11 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
   };
 }
 
-function connectEndpoint(name: string, channel: Channel): Endpoint {
+function connectEndpoint(name: string, channel: Channel, pin: ClusterPin | undefined): Endpoint {
   return {
     name,
     get isConnected() {
-      return channel.calls.isReady;
+      return channel.calls.isReady && pin?.isChecked(channel) !== false;
     },
     kv: connectService(channel, kvService),
     lease: connectService(channel, leaseService),
@@ -137,10 +143,11 @@ function connectEndpoint(name: string, channel: Channel): Endpoint {
     cluster: connectService(channel, clusterService),
     async connect({ timeoutMs, signal }) {
       const limits = { timeoutMs: Math.min(timeoutMs, connectTimeoutMs), signal };
+      const isNew = !channel.calls.isReady;
       const isReached = await hasAnswered(channel, limits);
-      if (!isReached && signal?.aborted !== true) {
-        throw new RpcError(StatusCode.UNAVAILABLE, 'connection timed out', { wasNeverSent: true });
-      }
+      if (signal?.aborted === true) return;
+      if (!isReached) throw new RpcError(StatusCode.UNAVAILABLE, 'connection timed out', { wasNeverSent: true });
+      if (pin && (isNew || !pin.isChecked(channel))) await pin.check(channel);
     },
     disconnect: (reason) => channel.calls.disconnect(reason),
   };

@@ -26,6 +26,7 @@ export function preferFirst(endpoints: Endpoints, clock: Clock): void {
 
 async function serves(endpoint: Endpoint, signal: AbortSignal): Promise<boolean> {
   try {
+    await endpoint.connect({ timeoutMs: Infinity, signal });
     const { leader, isLearner } = await endpoint.maintenance.Status({}, { timeoutMs: checkPeriodMs * 4, signal });
     return toId(leader) !== 0n && isLearner !== true;
   } catch (error) {
