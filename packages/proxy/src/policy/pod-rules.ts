@@ -41,7 +41,7 @@ interface Place {
 
 export function podRules({ policies, namespaces, pods, nodeName, family }: PolicyInput): readonly PodRules[] {
   const everywhere = addressRanges(family === 'IPv4' ? '0.0.0.0/0' : '::/0', family);
-  const places = placesOf(pods, family);
+  const places = placesOf({ pods, nodeName, family });
   const labelsOf = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]));
   return places
     .filter(({ pod }) => pod.spec.nodeName === nodeName)
@@ -112,11 +112,11 @@ export function isolates({ spec: { policyTypes = ['Ingress'] } }: NetworkPolicy,
 
 /**
  * One pod for each address. The status of a pod that ends may still name an address that a new pod has got. The rules of both would
- * overlap in the sets, and nftables would refuse the whole change.
+ * overlap in the sets, and nftables would refuse the whole change. This node's pods win, because another node can report any address.
  */
-export function placesOf(pods: readonly Pod[], family: IpFamily): readonly Place[] {
-  const leavingFirst = [...pods.filter(isTerminating), ...pods.filter((pod) => !isTerminating(pod))];
-  const places = leavingFirst.flatMap((pod) => placeOf(pod, family));
+export function placesOf({ pods, nodeName, family }: Omit<PolicyInput, 'policies' | 'namespaces'>): readonly Place[] {
+  const rankOf = (pod: Pod): number => (pod.spec.nodeName === nodeName ? 2 : 0) + (isTerminating(pod) ? 0 : 1);
+  const places = pods.toSorted((a, b) => rankOf(a) - rankOf(b)).flatMap((pod) => placeOf(pod, family));
   return [...new Map(places.map((place) => [place.number, place])).values()];
 }
 

@@ -107,10 +107,11 @@ interface UnknownPods {
 }
 
 /** @param podCidrs the node's ranges for its pods */
-function unknownPods({ policies, pods, family }: PolicyInput, podCidrs: readonly string[]): UnknownPods {
+function unknownPods({ policies, pods, nodeName, family }: PolicyInput, podCidrs: readonly string[]): UnknownPods {
   const ranges = merged(podCidrs.flatMap((cidr) => addressRanges(cidr, family)));
   const closed = (type: 'Ingress' | 'Egress') => (policies.some((policy) => isolates(policy, type)) ? ranges : []);
-  const known = placesOf(pods, family).filter(({ number }) => includes(ranges, number));
+  const known = placesOf({ pods, nodeName, family }).filter(
+({ pod, number }) => pod.spec.nodeName === nodeName && includes(ranges, number));
   const probe = family === 'IPv4' ? probeAddressIn(podCidrs) : undefined;
   const addresses = [...known.map(({ address }) => address), ...(probe === undefined ? [] : [probe])];
   return { ingress: closed('Ingress'), egress: closed('Egress'), known: addresses };
