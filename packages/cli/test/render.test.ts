@@ -147,3 +147,7 @@ void t.test('the live picture fits, with the problems first and the next command
   }
   t.end();
 });
+
+t.test('control characters that a node reports do not reach the terminal', async (t) => {
+  t.notMatch(renderView({ ...view, pods: [{ ...pod, status: '\x1b[2JRunning' }] }, []), '\x1b');
+});

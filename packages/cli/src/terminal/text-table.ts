@@ -6,9 +6,14 @@ export function textTable(rows: readonly (readonly string[])[]): string {
   return rows
     .map((row) =>
       row
-        .map((cell, i) => cell.padEnd(widths[i] ?? 0))
+        .map((cell, i) => printable(cell).padEnd(widths[i] ?? 0))
         .join('   ')
         .trimEnd(),
     )
     .join('\n');
+}
+
+/** For text from the cluster, whose control characters could rewrite the terminal. The length stays. */
+export function printable(text: string): string {
+  return text.replace(/\p{Cc}/gu, ' ');
 }

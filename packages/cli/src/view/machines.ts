@@ -1,6 +1,6 @@
 /** `flotilla status` for a cluster of machines: what is wrong comes first. */
 import { type ClusterStatus, faultTolerance } from '@flotilla/cluster/maintenance';
-import { textTable } from '../terminal/text-table.ts';
+import { printable, textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import { processTable } from './render.ts';
 
@@ -13,7 +13,7 @@ export function renderMachines({ problems, members, nodes, lastBackupMs, process
     ? `With all servers up, ${faultTolerance(members)}`
     : faultTolerance(members).replace(/^the/, 'The');
   const sections = [
-    problems.length === 0 ? 'All is well.' : problems.map((problem) => `! ${problem}`).join('\n'),
+    problems.length === 0 ? 'All is well.' : problems.map((problem) => `! ${printable(problem)}`).join('\n'),
     table(
       ['MEMBER', 'ADDRESS', 'ROLE', 'STATE', 'LAG'],
       members.map(({ name, address, isLearner, state, lag }) => [
