@@ -5,7 +5,7 @@ import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
-import { events, leases, nodes, pods, services } from '@flotilla/api';
+import { events, forbidden, leases, nodes, pods, services } from '@flotilla/api';
 import { directoryUsageOf } from '@flotilla/linux';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet, sh, logOf } from './support/kubelet-bench.ts';
@@ -64,6 +64,26 @@ t.test('a kubelet corrects its node when others change or delete it', async (t) 
       .get(lease)
       .catch(() => undefined),
   );
+});
+
+t.test('a kubelet whose new address is refused gives up its old one, so that two nodes can swap theirs', async (t) => {
+  const bench = await openKubelet(t);
+  await bench.kubelet.registered;
+  const resource = bench.client.resource(nodes);
+  const addresses = async () =>
+    (await resource.get({ name: 'node-1' })).status?.addresses?.map(({ address }) => address).join();
+  const old = [
+    { type: 'InternalIP', address: '192.0.2.1' },
+    { type: 'Hostname', address: 'node-1' },
+  ];
+  bench.api.intercept = (call) => {
+    if (JSON.stringify(call).includes('"127.0.0.1"')) throw forbidden({ group: '', resource: 'nodes' }, 'node-1', 'it is taken');
+  };
+  const patch = { type: 'application/merge-patch+json', body: { status: { addresses: old } } } as const;
+  await resource.patch({ name: 'node-1' }, patch, { subresource: 'status' });
+  await until(async () => (await addresses()) === 'node-1');
+  bench.api.intercept = () => undefined;
+  await until(async () => (await addresses()) === '127.0.0.1,node-1');
 });
 
 t.test('a pod runs, says so, serves at its address, and ends when deleted', async (t) => {

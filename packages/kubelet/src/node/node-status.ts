@@ -2,7 +2,7 @@
  * Registers the Node, and keeps its labels, capacity and conditions up to date. The status is written when it differs,
  * also after somebody else changed it, and otherwise every five minutes: the heartbeat is the node lease.
  */
-import { timestamp, deepEqual, nodes, type Node, type NodeCondition, type NodeStatus } from '@flotilla/api';
+import { timestamp, deepEqual, isReason, nodes, type Node, type NodeCondition, type NodeStatus } from '@flotilla/api';
 import { createInformer, isAlreadyExists, isNotFound, type ApiClient, type Informer } from '@flotilla/api-client';
 import {
   type Clock,
@@ -156,7 +156,19 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
     },
   };
   const patch = { type: 'application/strategic-merge-patch+json', body } as const;
-  return resource.patch({ name }, patch, { subresource: 'status', signal });
+  return resource.patch({ name }, patch, { subresource: 'status', signal }).catch(async (error: unknown) => {
+    if (isReason(error, 'Forbidden')) await releaseOldAddresses(options, known, signal);
+    throw error;
+  });
+}
+
+/** NodeIsolation refuses an address that another Node lists. Two machines that have swapped theirs would wait for each other. */
+async function releaseOldAddresses(options: NodeStatusOptions, known: Node, signal: AbortSignal): Promise<void> {
+  const [listed, own] = [known.status?.addresses ?? [], fixedStatusOf(options).addresses ?? []];
+  const addresses = listed.filter((one) => own.some(({ address }) => address === one.address));
+  if (addresses.length === listed.length) return;
+  const patch = { type: 'application/merge-patch+json', body: { status: { addresses } } } as const;
+  await options.client.resource(nodes).patch(known.metadata, patch, { subresource: 'status', signal });
 }
 
 async function create(options: NodeStatusOptions, signal: AbortSignal): Promise<Node> {
