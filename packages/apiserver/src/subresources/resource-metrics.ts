@@ -1,8 +1,9 @@
 /**
  * `metrics.k8s.io`: the resource usage of nodes and pods, fetched from their kubelets on request. A node whose kubelet
- * does not answer, and a pod that has just started, have no metrics yet, and are left out.
+ * does not answer, and a pod that has just started, have no metrics yet, and are left out. A kubelet may be hostile:
+ * its response counts only for its own node and pods, and one that is malformed is dropped.
  */
-import { text } from 'node:stream/consumers';
+import type { IncomingMessage } from 'node:http';
 import {
   type CpuStats,
   type Kind,
@@ -11,6 +12,7 @@ import {
   type NodeMetrics,
   type Pod,
   type PodMetrics,
+  type PodStatsSummary,
   type ResourceList,
   type StatsSummary,
   type Target,
@@ -20,6 +22,7 @@ import {
   podMetrics,
   pods,
   serviceUnavailable,
+  timestamp,
 } from '@flotilla/api';
 import { type Clock, type Logger, createTtlCache, messageOf, timeoutSignal } from '@flotilla/base';
 import { parseVersion } from '../cache/version.ts';
@@ -43,8 +46,19 @@ const freshMs = 2_000;
 /** A node that is down delays the answer for all nodes by this time at most. */
 const scrapeTimeoutMs = 5_000;
 const nodesMax = 5_000;
+/** A real kubelet sends about 5 KiB for each pod. */
+const summaryMaxLength = 16 * 1024 * 1024;
 
-type Summaries = (nodeName: string, context: RequestContext) => Promise<StatsSummary | undefined>;
+type Period = Pick<NodeMetrics, 'timestamp' | 'window'>;
+
+/** The usable figures of a kubelet's summary. */
+interface Summary {
+  readonly node: (Period & Pick<NodeMetrics, 'usage'>) | undefined;
+  /** By uid. */
+  readonly pods: ReadonlyMap<string, Period & Pick<PodMetrics, 'containers'>>;
+}
+
+type Summaries = (nodeName: string, context: RequestContext) => Promise<Summary | undefined>;
 
 export function resourceMetricsHandlers(sources: Sources): SubresourceHandlers {
   const summaryOf = summaries(sources);
@@ -55,15 +69,15 @@ export function resourceMetricsHandlers(sources: Sources): SubresourceHandlers {
 }
 
 function summaries({ kubelets, clock, logger }: Sources): Summaries {
-  const answers = createTtlCache<StatsSummary | undefined>({ clock, capacity: nodesMax, ttlMs: () => freshMs });
-  const ask = async (nodeName: string, context: RequestContext): Promise<StatsSummary | undefined> => {
+  const answers = createTtlCache<Summary | undefined>({ clock, capacity: nodesMax, ttlMs: () => freshMs });
+  const ask = async (nodeName: string, context: RequestContext): Promise<Summary | undefined> => {
     // Other requests may wait for the same answer, so it must not be aborted with the first one.
     const signal = timeoutSignal(scrapeTimeoutMs);
     try {
       const address = await kubelets.addressOf(nodeName, { ...context, signal });
       const response = await kubelets.get(address, { path: '/stats/summary', signal, skipsVerification: false });
-      const body = await text(response);
-      if (response.statusCode === 200) return JSON.parse(body) as StatsSummary;
+      const body = await textOf(response);
+      if (response.statusCode === 200) return summaryIn(JSON.parse(body) as StatsSummary);
       logger.warn('a kubelet returned no resource metrics', {
         node: nodeName,
         code: response.statusCode,
@@ -82,11 +96,8 @@ function nodeMetricsHandler(sources: Sources, summaryOf: Summaries): Subresource
     async list({ name }, context) {
       const known = await read<Node>(sources, { kind: nodes, namespace: '', name }, context);
       const metrics = known.map(async ({ metadata }): Promise<NodeMetrics[]> => {
-        const summary = await summaryOf(metadata.name, context);
-        const usage = summary && usageOf(summary.node);
-        if (!usage) return [];
-        const { labels } = metadata;
-        return [{ ...headOf(nodeMetrics, { name: metadata.name, labels }, summary.node.cpu), usage }];
+        const measured = (await summaryOf(metadata.name, context))?.node;
+        return measured ? [{ ...headOf(nodeMetrics, metadata, measured), ...measured }] : [];
       });
       return (await Promise.all(metrics)).flat();
     },
@@ -100,16 +111,10 @@ function podMetricsHandler(sources: Sources, summaryOf: Summaries): SubresourceH
       const running = known.filter(({ status }) => status?.phase === 'Running');
       const nodeNames = [...new Set(running.map(({ spec }) => spec.nodeName ?? ''))];
       const all = await Promise.all(nodeNames.map((node) => summaryOf(node, context)));
-      const statsOf = new Map(all.flatMap((one) => one?.pods ?? []).map((stats) => [stats.podRef.uid, stats]));
-      return running.flatMap(({ metadata }): PodMetrics[] => {
-        const stats = statsOf.get(metadata.uid ?? '');
-        const containers = (stats?.containers ?? []).map((one) => ({ name: one.name, usage: usageOf(one) }));
-        // With only some of its containers measured, a pod would seem to use too little.
-        const measured = containers.flatMap(({ usage, ...named }) => (usage ? [{ ...named, usage }] : []));
-        if (!stats || measured.length < containers.length) return [];
-        const { labels } = metadata;
-        const head = headOf(podMetrics, { name: metadata.name, namespace: metadata.namespace, labels }, stats.cpu);
-        return [{ ...head, containers: measured }];
+      const byNode = new Map(nodeNames.map((node, i) => [node, all[i]]));
+      return running.flatMap(({ metadata, spec }): PodMetrics[] => {
+        const measured = byNode.get(spec.nodeName ?? '')?.pods.get(metadata.uid ?? '');
+        return measured ? [{ ...headOf(podMetrics, metadata, measured), ...measured }] : [];
       });
     },
   };
@@ -128,19 +133,44 @@ async function read<T extends Node | Pod>(
   return versions.map((version) => parseVersion(version) as T);
 }
 
-function headOf({ apiVersion, kind }: Kind, metadata: NodeMetrics['metadata'], { time, window = 0 }: CpuStats) {
-  return {
-    apiVersion,
-    kind,
-    metadata: { ...metadata, creationTimestamp: time },
-    timestamp: time,
-    window: `${window}s`,
-  };
+function headOf({ apiVersion, kind }: Kind, { name, namespace, labels }: NodeMetrics['metadata'], period: Period) {
+  return { apiVersion, kind, metadata: { name, namespace, labels, creationTimestamp: period.timestamp } };
+}
+
+/** @throws Error if the response is too large */
+async function textOf(response: IncomingMessage): Promise<string> {
+  let text = '';
+  for await (const chunk of response.setEncoding('utf8') as AsyncIterable<string>) {
+    text += chunk;
+    if (text.length > summaryMaxLength) throw new Error('the response is too large');
+  }
+  return text;
+}
+
+/** @throws Error if it is malformed */
+function summaryIn({ node, pods }: Pick<StatsSummary, 'node'> & Partial<StatsSummary>): Summary {
+  const ofPods = (pods ?? []).flatMap(({ podRef, cpu, containers: listed }) => {
+    // Kubernetes' kubelet sends null for an empty list.
+    const containers = Array.isArray(listed) ? (listed as PodStatsSummary['containers']) : [];
+    const measured = containers.flatMap((one) => {
+      const usage = usageOf(one);
+      return usage ? [{ name: `${one.name}`, usage }] : [];
+    });
+    // With only some of its containers measured, a pod would seem to use too little.
+    const period = measured.length === containers.length && periodOf(cpu);
+    return period ? [[podRef.uid, { ...period, containers: measured }] as const] : [];
+  });
+  const [usage, period] = [usageOf(node), periodOf(node.cpu)];
+  return { node: usage && period && { ...period, usage }, pods: new Map(ofPods) };
+}
+
+function periodOf(cpu: CpuStats | undefined): Period | undefined {
+  return cpu && { timestamp: timestamp(Date.parse(cpu.time)), window: `${Number(cpu.window) || 0}s` };
 }
 
 /** Undefined before the rate of processor time is known. */
-function usageOf({ cpu, memory }: { readonly cpu: CpuStats; readonly memory: MemoryStats }): ResourceList | undefined {
-  if (cpu.usageNanoCores === undefined) return undefined;
+function usageOf({ cpu, memory }: { readonly cpu?: CpuStats; readonly memory?: MemoryStats }): ResourceList | undefined {
+  if (cpu?.usageNanoCores === undefined || !memory) return undefined;
   return {
     cpu: canonicalQuantity(`${cpu.usageNanoCores}n`),
     memory: canonicalQuantity(`${Math.floor(memory.workingSetBytes / 1_024)}Ki`),
