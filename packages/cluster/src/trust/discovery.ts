@@ -51,7 +51,8 @@ async function discoverAt(server: string, join: JoinString, signal: AbortSignal)
   const verified = await fetchClusterInfo({ server, authority }, signal);
   // A server token signs nothing, because a public signature would let anybody guess at it offline.
   if (join.role === 'worker' && !isSignedWith(join.token, verified)) throw tokenRejected();
-  return { server, authority };
+  // The hash pins only the key: the rest of the first certificate may be forged.
+  return { server, authority: readClusterInfo(verified)?.authority ?? authority };
 }
 
 async function fetchClusterInfo(
