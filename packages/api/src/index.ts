@@ -127,6 +127,8 @@ export {
   nodeKeyExtra,
   nodeOfIdentity,
   nodeUidKey,
+  revokedKeyName,
+  revokedNodeKeys,
 } from './kinds/core/node-identity.ts';
 export { certificateSigningRequests } from './kinds/certificates/certificate-signing-request.ts';
 export { nodeMetrics, podMetrics } from './kinds/metrics/usage.ts';

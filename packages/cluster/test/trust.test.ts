@@ -4,8 +4,9 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { createServer, get } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect, createServer as createRelay } from 'node:net';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   type KubeObject,
@@ -17,6 +18,7 @@ import {
   nodeKeyExtra,
   nodeUidKey,
   nodes,
+  podMetrics,
   pods,
   secrets,
   serverTokens,
@@ -31,6 +33,7 @@ import { makeSigningRequest } from '@flotilla/base/certificate-signing-request';
 import { clientCertificate, requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import t from 'tap';
 import type { StateDirectory } from '../dist/state/state-directory.js';
+import { clusterInfoKubeconfig } from '../dist/trust/cluster-info.js';
 import { fetchClusterKeys } from '../dist/trust/cluster-keys.js';
 import { discoverCluster } from '../dist/trust/discovery.js';
 import { enrollNode, revokeNode, revokeOwnNode } from '../dist/trust/enrollment.js';
@@ -140,6 +143,27 @@ t.test("a server that replays the cluster's cluster-info is not trusted", async 
     message: /verify/,
   });
   await revokeNode(api, name);
+});
+
+t.test("a forged certificate for the CA's key, from the unverified request, is not kept", async (t) => {
+  // Nothing checks the signature of a trust anchor, so its validity could be changed too.
+  const der = Buffer.from(new X509Certificate(authority).raw);
+  der.writeUInt8(der.readUInt8(der.length - 1) ^ 1, der.length - 1);
+  const kubeconfig = clusterInfoKubeconfig({ server, authority: new X509Certificate(der).toString() });
+  const [cert, key] = [String(access.tls?.cert), String(access.tls?.key)];
+  const forger = createServer({ cert, key }, (_, response) => {
+    response.setHeader('content-type', 'application/json').end(JSON.stringify({ data: { kubeconfig } }));
+  });
+  let connections = 0;
+  const relay = createRelay((socket) => {
+    if (connections++ === 0) return void forger.emit('connection', socket);
+    const onward = connect(Number(new URL(server).port), '127.0.0.1');
+    pipeline(socket, onward, socket, () => undefined);
+  });
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void relay.close());
+  const servers = [`127.0.0.1:${(relay.address() as AddressInfo).port}`];
+  t.equal((await discoverCluster({ ...(await newToken('server')), servers }, { signal })).authority, authority);
 });
 
 t.test('tokens are listed, expire and can be revoked', async (t) => {
@@ -277,6 +301,49 @@ t.test('a stolen worker gets nothing of another node', async (t) => {
   await t.rejects(askForClient(cluster.client({ token }), victim.address), { message: /NodeNameTaken/ });
 });
 
+t.test('a node gets no address by taking it as its name', async (t) => {
+  for (const address of ['10.250.0.7', '10.96.0.1']) await t.rejects(joinWorker(address, address), forbidden, address);
+  await t.resolves(joinWorker('127.0.8.1', '127.0.8.1'), 'its own address may be its name');
+});
+
+t.test("a kubelet can't forge or break the metrics of another node's pods", async (t) => {
+  const namespace = 'kube-public';
+  await until(() => unlessNotFound(api.resource(serviceAccounts).get({ namespace, name: 'default' })));
+  const statsOf = (uid: string | undefined, usageNanoCores: number) => {
+    const usage = { cpu: { time: '2026-01-01T00:00:00Z', usageNanoCores }, memory: { workingSetBytes: 1024 } };
+    return { podRef: { uid }, ...usage, containers: [{ name: 'c', ...usage }] };
+  };
+  /** Starts a node with one pod, whose kubelet answers with `summaryOf` that pod's uid. */
+  const startNode = async (name: string, summaryOf: (uid: string | undefined) => object) => {
+    const { client, address } = await joinWorker(name);
+    const spec = { nodeName: name, containers: [{ name: 'c', image: 'i' }] };
+    const pod = await create(api, pods, { metadata: { namespace, name }, spec });
+    await api.resource(pods).updateStatus({ ...pod, status: { phase: 'Running' } });
+    const { certificate: cert, key } = await askForServing(client, name, [address]);
+    const body = JSON.stringify({ node: statsOf('', 1), ...summaryOf(pod.metadata.uid) });
+    const kubelet = createServer({ cert, key }, (_, response) => response.setHeader('connection', 'close').end(body));
+    await once(kubelet.listen(0, address), 'listening');
+    t.teardown(() => void kubelet.close());
+    const { port: Port } = kubelet.address() as AddressInfo;
+    await merge(api, name, { status: { daemonEndpoints: { kubeletEndpoint: { Port } } } }, 'status');
+    return pod.metadata.uid;
+  };
+  const honest = await startNode('honest', (uid) => ({ pods: [statsOf(uid, 7)] }));
+  await startNode('lying', () => ({ pods: [statsOf(honest, 1)] }));
+  await startNode('malformed', () => ({ pods: [{}] }));
+  await startNode('oversized', (uid) => ({ pods: [statsOf(uid, 1)], padding: 'x'.repeat(16 * 1024 ** 2) }));
+  // A consistent read, so that the API server's cache has the ports.
+  await api.resource(nodes).list();
+  const { items } = await cluster
+    .client({ cert: String(access.tls?.cert), key: String(access.tls?.key) })
+    .resource(podMetrics)
+    .list({ namespace });
+  t.same(
+    items.map(({ metadata, containers }) => [metadata.name, containers[0]?.usage['cpu']]),
+    [['honest', '7n']],
+  );
+});
+
 t.test("a serving certificate is from a CA of its own, and only for the node's own name and address", async (t) => {
   const [other, { client, name, address }] = [await joinWorker('neighbour'), await joinWorker('serving')];
   const certificate = new X509Certificate((await askForServing(client, name, [name, address])).certificate);
@@ -336,6 +403,19 @@ t.test('deleting a Node revokes its key, and a node can leave by itself', async 
     await t.rejects(create(cluster.client(credential), nodes, { metadata: { name } }), unauthorized, name);
     await t.resolves(enroll(name), 'its name is free');
   }
+});
+
+t.test('no finalizer keeps the key of a deleted Node valid', async (t) => {
+  const finalizers = ['example.com/for-ever'];
+  const thief = cluster.client(await enroll('lasting'));
+  await t.rejects(create(thief, nodes, { metadata: { name: 'lasting', finalizers } }), forbidden);
+
+  const { name, credential } = await joinWorker('terminating');
+  await merge(api, name, { metadata: { finalizers } });
+  await api.resource(nodes).delete({ name });
+  // A consistent read, so that the API server's cache has the deletion.
+  await api.resource(nodes).list();
+  await t.rejects(cluster.client(credential).resource(nodes).get({ name }), unauthorized);
 });
 
 t.test(

@@ -34,11 +34,21 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
   };
   await sh('flotilla up --config upkeep.yaml --detach');
 
-  await t.test('loses a node for good by `node remove`', async (t) => {
+  const asRemovedNode = (): Promise<string> =>
+    sh(`curl -sk --cert removed.pem "$(grep -o 'https://[^"]*' $KUBECONFIG)/api/v1/nodes/node-2"`);
+
+  await t.test('loses a node and its key for good by `node remove`', async (t) => {
+    await sh('cd .flotilla/upkeep/pki; cat kubelet-node-2.crt kubelet-node-2.key >~/removed.pem');
     t.match(await sh('flotilla node remove node-2'), /node node-2 is removed/);
+    t.match(await asRemovedNode(), /Unauthorized/);
     t.notMatch(await sh('flotilla status'), 'node-2');
     await sh('flotilla down; flotilla up --config upkeep.yaml --detach');
     t.equal(await sh('flotilla get nodes | cut -d " " -f 1'), 'NAME\nnode-1');
+    if (!sized({ small: false, full: true })) return;
+    await sh('flotilla down; rm .flotilla/upkeep/removed-nodes; flotilla up --config upkeep.yaml --detach');
+    t.match(await sh('flotilla get nodes'), /\nnode-2 +Ready/);
+    t.match(await asRemovedNode(), /Unauthorized/, 'the old key is refused after the name is used again');
+    await sh('flotilla node remove node-2');
   });
 
   await t.test('works a year later, and has restarted no pod', async (t) => {

@@ -8,7 +8,7 @@ import { ApiError, unauthorized } from '@flotilla/api';
 import { decodeJwt } from 'jose';
 import { type User, anonymous, authenticated } from '../request/user.ts';
 import type { Credentials } from './credentials.ts';
-import type { NodeIdentities } from './node-identities.ts';
+import type { NodeKeyGuard } from './node-identities.ts';
 
 /** An authenticator's result for a token of its type. */
 export type TokenVerdict =
@@ -58,7 +58,7 @@ export interface AuthenticatorOptions {
   /** The paths that allow anonymous requests. Default: all. */
   readonly anonymousPaths: readonly string[] | undefined;
   /** Undefined: any valid certificate of a node is accepted. */
-  readonly nodeIdentities?: NodeIdentities | undefined;
+  readonly nodeKeys?: NodeKeyGuard | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -68,7 +68,7 @@ export function createAuthenticator({
   audiences,
   anonymousAuth,
   anonymousPaths,
-  nodeIdentities,
+  nodeKeys,
   clock,
   logger,
 }: AuthenticatorOptions): Authenticator {
@@ -114,7 +114,7 @@ export function createAuthenticator({
       if (certificate) {
         if (certificate.commonName === '') throw unauthorized();
         const user = authenticated(certificate.commonName, certificate.organizations);
-        return nodeIdentities?.authenticate(user, certificate, signal) ?? user;
+        return nodeKeys?.authenticate(user, certificate, signal) ?? user;
       }
       if (authorization === undefined) {
         if (anonymousAuth && path !== undefined && anonymousPaths?.includes(path) !== false) return anonymous;

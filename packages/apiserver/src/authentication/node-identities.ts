@@ -16,6 +16,8 @@ import {
   nodeKeyExtra,
   nodeOfIdentity,
   nodes,
+  revokedKeyName,
+  revokedNodeKeys,
   unauthorized,
 } from '@flotilla/api';
 import { publicKeyHash } from '@flotilla/base';
@@ -25,18 +27,23 @@ import type { KnownObjects } from '../cache/known-objects.ts';
 import { type Version, objectOf } from '../cache/version.ts';
 import { type User, nodeNameOf } from '../request/user.ts';
 
-export interface NodeIdentities {
+/** Refuses some of the valid certificates of nodes. */
+export interface NodeKeyGuard {
   /**
-   * Returns a node's user with the hash of its key in `extra`, and any other user as it is.
-   * @throws ApiError Unauthorized for a key that is not bound.
+   * Returns any other user than a node as it is.
+   * @throws ApiError Unauthorized for a key that is refused.
    */
   authenticate(user: User, certificate: ClientCertificate, signal: AbortSignal): User | Promise<User>;
-  /** Answers from the caches. */
-  readonly isBound: (node: string, use: NodeKeyUse, keyHash: string) => boolean;
-  /** Closes a node's connection, with its watches and streams, when its key ceases to be bound. */
+  /** Closes a node's connection, with its watches and streams, when its key is revoked. */
   onConnection(socket: TLSSocket): void;
   /** The `checkServerIdentity` of connections to kubelets. */
-  readonly checkKubelet: (host: string, certificate: PeerCertificate) => Error | undefined;
+  readonly checkKubelet?: (host: string, certificate: PeerCertificate) => Error | undefined;
+}
+
+/** A node's user gets the hash of its key in `extra`. */
+export interface NodeIdentities extends NodeKeyGuard {
+  /** Answers from the caches. */
+  readonly isBound: (node: string, use: NodeKeyUse, keyHash: string) => boolean;
 }
 
 const keyHashes = new WeakMap<Uint8Array, string>();
@@ -56,26 +63,61 @@ export function nodeIdentities(caches: KindCaches, objects: KnownObjects): NodeI
     return boundKeys(identity, nodeNamed(node), use).includes(keyHash);
   };
 
+  return {
+    ...guardClients({
+      caches,
+      objects,
+      accepts: (node, keyHash) => isBound(node, 'client', keyHash),
+      userOf: (user, keyHash) => ({ ...user, extra: { [nodeKeyExtra]: [keyHash] } }),
+    }),
+    isBound,
+    checkKubelet(host, certificate) {
+      const name = String(certificate.subject.CN).replace(/^system:node:/, '');
+      const node = isBound(name, 'serving', keyHashOf(certificate.raw)) ? nodeNamed(name) : undefined;
+      // An address may have passed to another node since the certificate was issued.
+      if (node && nodeAddressKeys(node).includes(nodeAddressKey(host))) return checkServerIdentity(host, certificate);
+      return new Error(`its certificate, for node "${name}", does not belong to the node that has this address`);
+    },
+  };
+}
+
+/** For a cluster without identities: accepts every key that `revokedNodeKeys` does not list. */
+export function nodeRevocations(caches: KindCaches, objects: KnownObjects): NodeKeyGuard {
+  const accepts = (_node: string, keyHash: string): boolean => {
+    const list = objects.find({ kind: configMaps, ...revokedNodeKeys }) as ConfigMap | undefined;
+    return caches.of(configMaps.resource).isReady && list?.data?.[revokedKeyName(keyHash)] === undefined;
+  };
+  return guardClients({ caches, objects, accepts, userOf: (user) => user });
+}
+
+interface ClientRules {
+  readonly caches: KindCaches;
+  readonly objects: KnownObjects;
+  /** Answers from the caches of ConfigMaps and Nodes. */
+  readonly accepts: (node: string, keyHash: string) => boolean;
+  readonly userOf: (user: User, keyHash: string) => User;
+}
+
+function guardClients({ caches, objects, accepts, userOf }: ClientRules): NodeKeyGuard {
   const connections = new Map<TLSSocket, { readonly node: string; readonly certificate: ClientCertificate }>();
   /** A connection that was never accepted stays open, so that its client gets its 401. */
   const accepted = new WeakSet<ClientCertificate>();
   onRevocations(caches, (changed) => {
     for (const [socket, { node, certificate }] of connections) {
       const isConcerned = (changed ?? node) === node && accepted.has(certificate);
-      if (isConcerned && !isBound(node, 'client', keyHashOf(certificate.der))) socket.destroy();
+      if (isConcerned && !accepts(node, keyHashOf(certificate.der))) socket.destroy();
     }
   });
 
   return {
-    isBound,
     authenticate(user, certificate, signal) {
       const node = nodeNameOf(user);
       if (node === undefined) return user;
       const keyHash = keyHashOf(certificate.der);
       const accept = (): User | undefined => {
-        if (!isBound(node, 'client', keyHash)) return undefined;
+        if (!accepts(node, keyHash)) return undefined;
         accepted.add(certificate);
-        return { ...user, extra: { [nodeKeyExtra]: [keyHash] } };
+        return userOf(user, keyHash);
       };
       return (
         accept() ?? objects.renew([configMaps, nodes], signal).then(() => accept() ?? Promise.reject(unauthorized()))
@@ -87,13 +129,6 @@ export function nodeIdentities(caches: KindCaches, objects: KnownObjects): NodeI
       if (!certificate || node === undefined) return;
       connections.set(socket, { node, certificate });
       socket.on('close', () => connections.delete(socket));
-    },
-    checkKubelet(host, certificate) {
-      const name = String(certificate.subject.CN).replace(/^system:node:/, '');
-      const node = isBound(name, 'serving', keyHashOf(certificate.raw)) ? nodeNamed(name) : undefined;
-      // An address may have passed to another node since the certificate was issued.
-      if (node && nodeAddressKeys(node).includes(nodeAddressKey(host))) return checkServerIdentity(host, certificate);
-      return new Error(`its certificate, for node "${name}", does not belong to the node that has this address`);
     },
   };
 }
@@ -111,7 +146,8 @@ function onRevocations(caches: KindCaches, check: (node: string | undefined) => 
   });
   caches.of(configMaps.resource).follow({
     onState: () => later(undefined),
-    onEvent({ previous }) {
+    onEvent({ previous, current }) {
+      if (current?.key.endsWith(`/${revokedNodeKeys.namespace}/${revokedNodeKeys.name}`) === true) later(undefined);
       const node = previous?.key.includes('/kube-system/') === true ? nodeOfIdentity(metadataOf(previous)) : undefined;
       if (node !== undefined) later(node);
     },

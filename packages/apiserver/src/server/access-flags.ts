@@ -23,6 +23,11 @@ export const accessOptionTable = {
     default: false,
     help: "Accept a node's certificates only for keys that the node-identity-controller has bound to its name",
   },
+  'enforce-node-revocations': {
+    kind: 'boolean',
+    default: false,
+    help: "Refuse nodes' certificates for the keys that the ConfigMap kube-system/revoked-node-keys lists",
+  },
   'server-keys-dir': {
     kind: 'string',
     placeholder: 'DIR',
@@ -74,6 +79,7 @@ export async function accessOptions(
     bootstrapTokens: flags['enable-bootstrap-token-auth'],
     serverKeys: directory === undefined ? undefined : { directory, names: flags['server-keys'] },
     nodeIdentities: flags['enforce-node-identities'],
+    nodeRevocations: flags['enforce-node-revocations'],
     serviceAccounts,
     oidc,
     tokenWebhook: await tokenWebhookSettings(flags, files.problems),

@@ -10,7 +10,7 @@ import {
   type FrontProxySettings,
   frontProxies,
 } from '../authentication/front-proxy/front-proxies.ts';
-import { type NodeIdentities, nodeIdentities } from '../authentication/node-identities.ts';
+import { type NodeKeyGuard, nodeIdentities, nodeRevocations } from '../authentication/node-identities.ts';
 import { type ServerKeyFiles, serverTokenUsers } from '../authentication/server-tokens.ts';
 import { idTokens } from '../authentication/oidc/id-tokens.ts';
 import type { OidcSettings } from '../authentication/oidc/settings.ts';
@@ -42,6 +42,8 @@ export interface AccessOptions {
   readonly serverKeys?: ServerKeyFiles | undefined;
   /** Accepts a node's certificates only for keys that are bound to its name. Default: false. */
   readonly nodeIdentities?: boolean | undefined;
+  /** Without `nodeIdentities`: refuses the keys that `revokedNodeKeys` lists. Default: false. */
+  readonly nodeRevocations?: boolean | undefined;
   /** The OIDC providers whose ID tokens are accepted. */
   readonly oidc?: readonly OidcSettings[] | undefined;
   /** ServiceAccount tokens. Default: disabled. */
@@ -73,8 +75,8 @@ export interface Access {
   readonly authenticator: Authenticator;
   /** Undefined if no front proxy is configured. */
   readonly frontProxies: FrontProxies | undefined;
-  /** Undefined unless nodes' names are bound to keys. */
-  readonly nodeIdentities: NodeIdentities | undefined;
+  /** Undefined if any valid certificate of a node is accepted. */
+  readonly nodeKeys: NodeKeyGuard | undefined;
   readonly authorizer: Authorizer;
   /** Settings for issuing ServiceAccount tokens; undefined if they are disabled. */
   readonly accounts: { readonly settings: ServiceAccountSettings; readonly keys: AccountKeys } | undefined;
@@ -95,6 +97,7 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
   const audiences = options.apiAudiences ?? settings?.issuers ?? [];
   const uses = legacyUses(clock);
   const identities = options.nodeIdentities === true ? nodeIdentities(caches, objects) : undefined;
+  const nodeKeys = identities ?? (options.nodeRevocations === true ? nodeRevocations(caches, objects) : undefined);
   const modes = authorizationModes(options.authorizers ?? [{ mode: 'Node' }, { mode: 'RBAC' }], {
     caches,
     objects,
@@ -129,11 +132,11 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
       audiences,
       anonymousAuth,
       anonymousPaths: options.anonymousPaths,
-      nodeIdentities: identities,
+      nodeKeys,
       clock,
       logger,
     }),
-    nodeIdentities: identities,
+    nodeKeys,
     frontProxies: options.frontProxy && frontProxies(options.frontProxy, options.clientCa),
     authorizer: createAuthorizer({
       modes: identities ? [nodeIdentityMode(identities.isBound), ...modes] : modes,

@@ -87,7 +87,7 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
     clientCas: [options.clientCa, options.frontProxy?.ca].filter((ca) => ca !== undefined),
     onConnection: (socket) => {
       access.frontProxies?.onConnection(socket);
-      access.nodeIdentities?.onConnection(socket);
+      access.nodeKeys?.onConnection(socket);
     },
     listener: rest,
     http2: grpcServer(core, pipeline, rest),
@@ -122,8 +122,8 @@ function createFilters({ access, flow, metrics, clock, logger }: Core, { audit }
 
 function openSubresources(core: Core, options: ApiServerOptions): { readonly dispatch: Dispatch; close(): void } {
   const { registry, dial, clock, randomness, logger } = core;
-  const { authenticator, authorizer, accounts, nodeIdentities } = core.access;
-  const tls = { ...options.kubeletTls, checkServerIdentity: nodeIdentities?.checkKubelet };
+  const { authenticator, authorizer, accounts, nodeKeys } = core.access;
+  const tls = { ...options.kubeletTls, checkServerIdentity: nodeKeys?.checkKubelet };
   const kubelets = createKubeletAccess(registry, { tls, dial });
   const onLoopback = isLoopbackAddress(options.serviceClusterIpRange?.split('/')[0] ?? '0.0.0.0');
   const proxies = createProxies(registry, { kubelets, dial, proxiedAddress: proxiedAddress({ onLoopback }) });

@@ -1,14 +1,22 @@
 /** `flotilla node remove`, in a cluster of machines and in a local one. */
+import { X509Certificate } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { pods } from '@flotilla/api';
+import { configMaps, pods, revokedKeyName, revokedNodeKeys } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, publicKeyHash } from '@flotilla/base';
+import { makeKey } from '@flotilla/base/certificate-signing-request';
+import { removeTree } from '@flotilla/linux';
+import { ensure } from '../components/ensure-object.ts';
 import { checkRemoval, listMembers, removeMember } from '../components/host/membership/members.ts';
 import { faultTolerance } from '../components/host/membership/voters.ts';
+import { nodeCertificateFile } from '../components/host/node-credential.ts';
+import { certificateFiles } from '../pki/cluster-certificates.ts';
+import { nodeIdentity } from '../plan/worker.ts';
 import { processIdentity } from '../state/process-identity.ts';
-import { addRemovedNode, removedNodesSignal } from '../state/removed-nodes.ts';
+import { addRemovedNode, readRemovedNodes, removedNodesSignal } from '../state/removed-nodes.ts';
 import { type RunningCluster, type RunningProcess, readRunning } from '../state/running-file.ts';
-import { stateDirectoryAt } from '../state/state-directory.ts';
+import { type StateDirectory, replaceFile, stateDirectoryAt } from '../state/state-directory.ts';
 import { revokeNode } from '../trust/enrollment.ts';
 import { type ClusterClients, withClients } from './clients.ts';
 import { type MachineContext, requireRecord, waitUntil } from './context.ts';
@@ -46,7 +54,7 @@ export async function removeWorker(api: ClusterClients['api'], removal: NodeRemo
   await removeNode({ api, store: undefined }, removal, context);
 }
 
-/** Drains a node of a local cluster, and has the supervisor stop it for good. */
+/** Drains a node of a local cluster, has the supervisor stop it for good, and revokes its keys. */
 export async function removeLocalNode(
   { api, running }: { readonly api: ClusterClients['api']; readonly running: RunningCluster },
   removal: NodeRemoval,
@@ -67,7 +75,22 @@ export async function removeLocalNode(
     await waitUntil(context, () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined));
     context.report(`stopped ${name}; it stays out of the cluster as long as ${state.removedNodes} names it`);
   }
+  if (readRemovedNodes(state).includes(name)) await revokeLocalKeys(api, state, name);
   await removeNode({ api, store: undefined }, { name, force: force || kubelet !== undefined }, context);
+}
+
+/** A local node has the key that the supervisor issued, and perhaps one that its kubelet rotated to. */
+async function revokeLocalKeys(api: ClusterClients['api'], state: StateDirectory, name: string): Promise<void> {
+  const [issued, rotated] = [certificateFiles(state.pki, nodeIdentity(name).id), nodeCertificateFile(state, name)];
+  const keys = [issued.certificate, rotated]
+    .filter((file) => existsSync(file))
+    .map((file) => revokedKeyName(publicKeyHash(new X509Certificate(readFileSync(file)).publicKey)));
+  const data = Object.fromEntries(keys.map((key) => [key, name]));
+  await ensure(api, { type: configMaps, object: { metadata: revokedNodeKeys }, isEditable: true });
+  await api.resource(configMaps).patch(revokedNodeKeys, { type: 'application/merge-patch+json', body: { data } });
+  await removeTree(dirname(rotated));
+  // The next start reissues a certificate whose key does not fit. Until then the supervisor may read both files.
+  replaceFile(issued.key, makeKey());
 }
 
 /** Deletes the node's pods without waiting, StatefulSets' too: the user has said that the machine is gone. */

@@ -173,6 +173,7 @@ function certificateOptions(input: PlanInput): ApiServerOptions {
     'tls-cert-file': serving.certificate,
     'tls-private-key-file': serving.key,
     'client-ca-file': authority,
+    'enforce-node-revocations': true,
     'requestheader-client-ca-file': certificate(input, frontProxy.issuer).certificate,
     'requestheader-allowed-names': [frontProxy.id],
     'requestheader-username-headers': ['X-Remote-User'],

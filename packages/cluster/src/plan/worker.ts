@@ -19,7 +19,7 @@ import {
 
 type KubeletOptions = OptionsOf<typeof kubelet>;
 
-const nodeIdentity = (name: string) =>
+export const nodeIdentity = (name: string) =>
   ({ id: `kubelet-${name}`, user: `system:node:${name}`, group: 'system:nodes', onNode: true }) as const;
 const servingId = (name: string): string => `kubelet-${name}-serving`;
 

@@ -58,8 +58,8 @@ export const nodeIdentityController: ControllerDefinition = {
       return node === undefined ? [] : [`node/${node}`];
     });
     // A request for a serving certificate waits until its node has reported the addresses.
-    enqueueOn(nodes, ({ metadata: { name } }, change) => [
-      ...(change === 'added' || change === 'deleted' ? [`node/${name}`] : []),
+    enqueueOn(nodes, ({ metadata: { name, deletionTimestamp } }, change) => [
+      ...(change === 'added' || change === 'deleted' || deletionTimestamp !== undefined ? [`node/${name}`] : []),
       ...requests.list().flatMap((request) => (request.spec.username === `system:node:${name}` ? keysOf(request) : [])),
     ]);
     return async (key, signal) => {

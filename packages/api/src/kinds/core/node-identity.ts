@@ -30,8 +30,9 @@ export function nodeOfIdentity({
 /** The key in an identity's data for the uid of its Node. */
 export const nodeUidKey = 'node-uid';
 
-/** True if the identity's Node was deleted. @param node the present Node of that name */
+/** True if the identity's Node was deleted, even if a finalizer keeps it. @param node the present Node of that name */
 export function isRevokedIdentity({ data }: ConfigMap, node: Node | undefined): boolean {
+  if (node?.metadata.deletionTimestamp !== undefined) return true;
   const uid = data?.[nodeUidKey];
   return uid !== undefined && uid !== node?.metadata.uid;
 }
@@ -40,6 +41,17 @@ export function isRevokedIdentity({ data }: ConfigMap, node: Node | undefined): 
 export function boundKeys(identity: ConfigMap | undefined, node: Node | undefined, use: NodeKeyUse): readonly string[] {
   if (!identity || isRevokedIdentity(identity, node)) return [];
   return identity.data?.[use]?.split('\n') ?? [];
+}
+
+/**
+ * The ConfigMap with the keys of nodes that were removed from a cluster without identities. It maps the `revokedKeyName`
+ * of each key to the node's name.
+ */
+export const revokedNodeKeys = { namespace: 'kube-system', name: 'revoked-node-keys' };
+
+/** A ConfigMap's keys can't have the colon of a `publicKeyHash`. */
+export function revokedKeyName(keyHash: string): string {
+  return keyHash.replace(':', '-');
 }
 
 /** One spelling for each host name and IP address. */

@@ -28,21 +28,23 @@ export const nodeIsolation: AdmissionPlugin = {
 function forbiddenChange(next: Node, old: Node | undefined): string | undefined {
   const cidrsOf = (node: Node | undefined): unknown => [node?.spec.podCIDR ?? '', node?.spec.podCIDRs ?? []];
   if (!deepEqual(cidrsOf(next), cidrsOf(old))) return 'set its pod CIDR';
-  const { name, labels } = next.metadata;
+  const { name, labels, finalizers = [] } = next.metadata;
+  // NodeRestriction forbids only changing them. They would keep a removed node's name taken.
+  if (!old && finalizers.length > 0) return 'set finalizers';
   const allowed = [undefined, name, old?.metadata.labels?.[hostnameLabel]];
   return allowed.includes(labels?.[hostnameLabel]) ? undefined : `set ${hostnameLabel} to anything but its name`;
 }
 
 async function foreignAddress(next: Node, old: Node | undefined, cluster: ClusterReader): Promise<string | undefined> {
   const before = new Set(old && nodeAddressKeys(old));
-  // A node's name is its own, even if another node has reported it as an address.
-  before.add(nodeAddressKey(next.metadata.name));
   const added = nodeAddressKeys(next).filter((address) => !before.has(address));
   if (added.length === 0) return undefined;
   if (added.length > addressesMax) return `report more than ${addressesMax} new addresses`;
   for (const other of await cluster.list(nodes)) {
     if (other.metadata.name === next.metadata.name) continue;
     const others = new Set(nodeAddressKeys(other));
+    // A node's name is its own, even if another node has reported it as an address.
+    others.delete(nodeAddressKey(next.metadata.name));
     const taken = added.find((address) => others.has(address) || isInRanges(address, other.spec.podCIDRs ?? []));
     if (taken !== undefined) return `report the address ${taken}, which belongs to node "${other.metadata.name}"`;
   }
