@@ -1,24 +1,32 @@
 /** Removes all that Flotilla has put on a host, except the data of PersistentVolumes. Its supervisor must have stopped. */
 import { existsSync, readdirSync, rmdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { codeOf } from '@flotilla/base';
 import { removeTree, unmountBelow } from '@flotilla/linux';
 import { csiRecordsIn } from '@flotilla/kubelet';
+import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
 import { endPods } from '../components/worker/kubelet-runtime.ts';
 import { cleanNodeNetwork } from '../node/pod-network.ts';
 import { hostCsiDirectory } from '../plan/data-plane.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
-import { machineRunDirectory } from '../state/state-directory.ts';
+import { type StateDirectory, machineRunDirectory } from '../state/state-directory.ts';
 import type { MachineContext } from './context.ts';
 import { hasNodeRun } from './host-spec.ts';
 
+/** The directories that `cleanMachine` removes with all their content. `init` and `join` make sure that none is the user's. */
+export function ownDirectories({ root, logs, snapshots, sharedImages, pki }: StateDirectory): readonly string[] {
+  return [...['nodes', 'brain', 'kubeconfigs'].map((name) => join(root, name)), sharedImages, logs, snapshots, pki];
+}
+
+/** The directory in which `restore` decrypts a backup. The state directory does not exist yet. */
+export const restoreScratch = ({ root }: StateDirectory): string => `${root}.restoring`;
+
 /** The state directory may hold other things too, so only what is known is removed. */
-export async function cleanMachine(
-  { state, report }: MachineContext,
-  { nodeName, runtime }: MachineRecord,
-): Promise<void> {
-  const { root, kubeconfig, etcdctl, pki, logs, apiServers, running, volumes, machine, snapshots, generation } = state;
+export async function cleanMachine(context: MachineContext, record: MachineRecord): Promise<void> {
+  const { state, report } = context;
+  const { nodeName, runtime } = record;
+  const { root, kubeconfig, etcdctl, apiServers, running, volumes, machine, generation } = state;
   const node = state.node(nodeName);
   if (hasNodeRun(state)) {
     await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
@@ -28,12 +36,26 @@ export async function cleanMachine(
     for (const directory of [node, ...csi]) await unmountBelow(directory);
     await cleanNodeNetwork();
   }
-  const directories = ['nodes', 'brain', 'images', 'shared-images', 'kubeconfigs'].map((name) => join(root, name));
+  for (const directory of [...ownDirectories(state), restoreScratch(state)]) await removeTree(directory);
+  await removeImages(context, record);
   // The record goes last: until then the command can be repeated.
   const files = [kubeconfig, etcdctl, apiServers, generation, running, join(root, '.gitignore'), machine];
-  for (const path of [...directories, logs, snapshots, pki, ...files]) await removeTree(path);
+  for (const file of files) await removeTree(file);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
   for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);
+}
+
+/**
+ * Root's image store lies in the default state directory, and local clusters use it too. It goes when the machine leaves,
+ * so that its next cluster can't run private images of this one. A set-up that is undone keeps the images from before.
+ */
+async function removeImages({ state, clock, report }: MachineContext, { isComplete }: MachineRecord): Promise<void> {
+  const directory = defaultImageDirectory();
+  if (dirname(directory) !== state.root || !existsSync(directory)) return;
+  const { store } = openImageLibrary({ directory, clock });
+  const isNeeded = store.heldImages().size > 0 || (!isComplete && store.list().length > 0);
+  if (isNeeded) report(`the images in ${directory} are kept: \`flotilla image rm\` removes them`);
+  else await removeTree(directory);
 }
 
 async function removeContainerdPods(endpoint: string, report: MachineContext['report']): Promise<void> {

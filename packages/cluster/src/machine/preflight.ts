@@ -1,7 +1,7 @@
 /** The checks that `init` and `join` make before they change anything. Each returns its problems, a sentence each. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
 import { OperatingError, codeOf, messageOf, parseIpv4Range, timeoutSignal } from '@flotilla/base';
@@ -12,6 +12,7 @@ import { type NodePort, cniPluginsProblem, nodePorts, nodeTools } from '../node/
 import type { ClusterSettings, MachineRecord } from '../state/machine-record.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 import { overlap } from './addresses.ts';
+import { ownDirectories } from './clean.ts';
 
 /** A clock that shows an earlier time than this release has never been set. */
 const earliestMs = Date.UTC(2026, 0);
@@ -35,9 +36,16 @@ export function toolProblems(): readonly string[] {
 }
 
 /** For a directory without a record. */
-export function directoryProblems({ root, pki, running }: StateDirectory): readonly string[] {
-  const isUsed = existsSync(join(pki, 'ca.crt')) || existsSync(running);
-  return isUsed ? [`${root} holds the state of another cluster: choose another --state-dir, or remove it`] : [];
+export function directoryProblems(state: StateDirectory): readonly string[] {
+  const { root, pki, running, kubeconfig } = state;
+  if (existsSync(join(pki, 'ca.crt')) || existsSync(running)) {
+    return [`${root} holds the state of another cluster: choose another --state-dir, or remove it`];
+  }
+  const hasContent = (path: string): boolean =>
+    existsSync(path) && (!statSync(path).isDirectory() || readdirSync(path).length > 0);
+  return [...ownDirectories(state), kubeconfig]
+    .filter(hasContent)
+    .map((path) => `${path} is not Flotilla's, and \`flotilla leave\` would delete it: choose another --state-dir`);
 }
 
 export function nameProblems(nodeName: string): readonly string[] {

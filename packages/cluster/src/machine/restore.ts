@@ -2,6 +2,7 @@
 import { type OpenedBackup, backupId, openBackup } from '../backup/backup-file.ts';
 import { readMachineRecord } from '../state/machine-record.ts';
 import { withScratch } from './backup.ts';
+import { restoreScratch } from './clean.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
 import type { MachineFlags } from './request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from './set-up.ts';
@@ -33,7 +34,7 @@ export async function restoreCluster(
   refuse(service.problems());
   const archive = { file, passphrase: await passphrase() };
   report(`decrypting ${file}`);
-  return await withScratch(`${state.root}.restoring`, async (directory) => {
+  return await withScratch(restoreScratch(state), async (directory) => {
     const backup = await openBackup(archive, directory);
     const tlsSans = [...backup.tlsSans, ...(flags.tlsSans ?? [])];
     return {
