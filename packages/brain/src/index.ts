@@ -45,7 +45,7 @@ export {
   brainSettings,
   parseBrainSettings,
 } from './config/options.ts';
-export { restoreMember, saveSurvivor } from './restore.ts';
+export { restoreMember, saveKeys, saveSurvivor } from './restore.ts';
 export { type SnapshotFileStatus, snapshotStatus } from './member/snapshot-file.ts';
 export { publish } from './publishing.ts';
 export { authHandlers } from './services/auth.ts';

@@ -15,7 +15,8 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
-import { type RestoredState, openState, restoreState } from '@flotilla/store';
+import { type OpenedState, type RestoredState, encodeEntry, openState, restoreState, sourceOf } from '@flotilla/store';
+import { etcdserverpb } from '@flotilla/wire';
 import { settleAlone } from './bootstrap/force-new-cluster.ts';
 import { initialMembershipOf } from './cluster/membership.ts';
 import { openDataDirectory } from './log/data-directory.ts';
@@ -96,14 +97,46 @@ export async function saveSurvivor(
   const { machine } = await recover(settings, environment, { data, opened, fail }).catch((error: unknown) =>
     endAfter(error, [() => opened.state.close(), closeLog]),
   );
-  async function* content(): AsyncGenerator<Uint8Array> {
-    for await (const { blob } of snapshotBlobs(machine)) yield Buffer.from(blob);
-  }
   try {
-    await pipeline(content, createWriteStream(file, { mode: 0o600 }));
+    await writeSnapshot(machine, file);
   } finally {
     await endAll([() => machine.close(), closeLog]);
   }
+}
+
+/**
+ * Writes a snapshot that has only these keys, such as those of an etcd, whose own snapshots have another format.
+ * @param options.directory an empty one, for the state on its way; the caller removes it
+ */
+export async function saveKeys(
+  pages: AsyncIterable<readonly { readonly key: Uint8Array; readonly value: Uint8Array }[]>,
+  { file, directory }: { readonly file: string; readonly directory: string },
+): Promise<void> {
+  const identity = { clusterId: 1n, memberId: 1n };
+  const source = sourceOf({ ...identity, run: 0 });
+  const opened = await openState({ ...identity, directory, clock: systemClock, onFailure: fail });
+  const { store, state } = opened;
+  try {
+    for await (const page of pages) {
+      for (const { key, value } of page) {
+        const body = etcdserverpb.PutRequest.encode({ key, value }).finish();
+        const data = encodeEntry({ type: 'put', source, requestId: 0, body });
+        store.apply([{ index: store.appliedIndex + 1, term: 1, data }]);
+      }
+      state.logSyncedTo(store.appliedIndex);
+      await state.flush();
+    }
+    await writeSnapshot(opened, file);
+  } finally {
+    await state.close();
+  }
+}
+
+function writeSnapshot(opened: OpenedState, file: string): Promise<void> {
+  async function* content(): AsyncGenerator<Uint8Array> {
+    for await (const { blob } of snapshotBlobs(opened)) yield Buffer.from(blob);
+  }
+  return pipeline(content, createWriteStream(file, { mode: 0o600 }));
 }
 
 async function rejectPopulated(directory: string): Promise<void> {

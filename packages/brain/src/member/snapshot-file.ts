@@ -6,8 +6,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { OperatingError, messageOf } from '@flotilla/base';
-import { type SnapshotSummary, summarizeSnapshot } from '@flotilla/store';
-import type { StateMachine } from '../driver/state-machine.ts';
+import { type OpenedState, type SnapshotSummary, summarizeSnapshot } from '@flotilla/store';
 
 const hashBytes = 32;
 const sectorBytes = 512;
@@ -20,7 +19,7 @@ const blobBytes = 32 * 1024;
 export async function* snapshotBlobs({
   state,
   store,
-}: StateMachine): AsyncGenerator<{ readonly blob: Uint8Array; readonly remainingBytes: number }, void> {
+}: OpenedState): AsyncGenerator<{ readonly blob: Uint8Array; readonly remainingBytes: number }, void> {
   await state.reached(store.revision);
   const exported = state.exportSnapshot();
   const paddingBytes = (sectorBytes - (exported.sizeBytes % sectorBytes)) % sectorBytes;

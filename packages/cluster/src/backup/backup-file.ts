@@ -14,13 +14,15 @@ const format = 1;
 const manifestName = 'backup.json';
 export const snapshotName = 'snapshot.db';
 
-/** A restored store gets a new CA, so that it refuses the servers from before. */
-const keyFiles = clusterKeyFiles.filter((name) => !name.startsWith('store/'));
+/** A restored cluster has a store of its own with a new CA, which refuses the servers from before. */
+const keyFiles = clusterKeyFiles.filter((name) => !/^(store|datastore)\b/.test(name));
 
 const manifestSchema = v.object({
   takenAt: v.string(),
   settings: v.object({ podCidr: v.string(), serviceCidr: v.string() }),
   tlsSans: v.pipe(v.array(v.string()), v.readonly()),
+  /** Present if the snapshot was copied from an existing etcd, whose revisions it does not keep. */
+  datastoreRevision: v.optional(v.number()),
 });
 
 export type BackupManifest = v.InferOutput<typeof manifestSchema>;

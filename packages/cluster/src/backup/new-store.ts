@@ -1,20 +1,30 @@
-/** Makes the data of a new store's only member, from a snapshot or from what is left of a lost store. */
+/** Makes the data of a new store's only member, from a snapshot, from what is left of a lost store, or from an etcd. */
 import { randomUUID } from 'node:crypto';
 import { cp } from 'node:fs/promises';
 import { silentLogger as logger } from '@flotilla/base';
-import { brainSettings, restoreMember, saveSurvivor } from '@flotilla/brain';
+import { brainSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/brain';
+import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import { removeTree } from '@flotilla/linux';
 
 /**
  * Clients may have seen any revision of the old store, and must not see one twice. Kubernetes' documentation advises this
  * much: it is more than a week of 1,500 writes a second.
  */
-const bumpRevisionBy = 1_000_000_000;
+const revisionGap = 1_000_000_000;
+const keysPerPage = 100;
+
+interface NewStore {
+  readonly directory: string;
+  readonly name: string;
+  readonly peerUrl: string;
+  /** The revision of the etcd from which the snapshot's keys were copied, if they were. */
+  readonly datastoreRevision?: number | undefined;
+}
 
 /** The store gets a new cluster ID, and all its old revisions count as compacted. Replaces `directory`. */
 export async function createStore(
   snapshot: string,
-  { directory, name, peerUrl }: { readonly directory: string; readonly name: string; readonly peerUrl: string },
+  { directory, name, peerUrl, datastoreRevision = 0 }: NewStore,
 ): Promise<void> {
   await removeTree(directory);
   const settings = brainSettings({
@@ -26,7 +36,7 @@ export async function createStore(
     // An https URL is valid only with TLS. Nothing listens here.
     'peer-auto-tls': true,
   });
-  await restoreMember(settings, { file: snapshot, logger, bumpRevisionBy });
+  await restoreMember(settings, { file: snapshot, logger, bumpRevisionBy: datastoreRevision + revisionGap });
 }
 
 /** Writes a snapshot of all that a stopped member has, and leaves its directory untouched. */
@@ -38,5 +48,31 @@ export async function snapshotOfStopped(directory: string, file: string): Promis
     await saveSurvivor(brainSettings({ 'data-dir': copy }), { file, logger });
   } finally {
     await removeTree(copy);
+  }
+}
+
+/**
+ * Writes a snapshot of the cluster's objects in an existing etcd, all as of one revision. Keys with a lease, such as
+ * Events, are left out: they would never expire.
+ * @returns that revision
+ */
+export async function snapshotOfDatastore(etcd: EtcdClient, file: string, signal: AbortSignal): Promise<number> {
+  const objects = prefixRange('/registry/');
+  const { revision } = (await etcd.kv.range({ ...objects, countOnly: true }, { signal })).header;
+  async function* pages(): AsyncGenerator<readonly KeyValue[]> {
+    for (let { key } = objects; ; ) {
+      const { kvs, more } = await etcd.kv.range({ ...objects, key, revision, limit: keysPerPage }, { signal });
+      yield kvs.filter(({ lease }) => lease === 0n);
+      const last = kvs.at(-1);
+      if (!more || !last) return;
+      key = Buffer.concat([last.key, Buffer.of(0)]);
+    }
+  }
+  const directory = `${file}.state`;
+  try {
+    await saveKeys(pages(), { file, directory });
+    return revision;
+  } finally {
+    await removeTree(directory);
   }
 }

@@ -6,8 +6,10 @@ import type { EtcdClient } from '@flotilla/etcd-client';
 import { removeTree } from '@flotilla/linux';
 import type { Archive } from '../backup/archive.ts';
 import { snapshotName, writeBackup } from '../backup/backup-file.ts';
+import { snapshotOfDatastore } from '../backup/new-store.ts';
 import { snapshotFile } from '../backup/snapshot-files.ts';
 import { saveSnapshot } from '../backup/snapshots.ts';
+import { openStoreClient } from '../components/admin.ts';
 import { publish } from '../components/host/reports.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
@@ -16,14 +18,19 @@ import { type MachineContext, requireRecord } from './context.ts';
 import { readDatastore } from './datastore.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
 
-/** The record of a server that has a member of the store. @throws OperatingError `NOT_A_SERVER`, `EXTERNAL_DATASTORE` */
-export function requireMember(state: StateDirectory): MachineRecord {
+function requireServer(state: StateDirectory): MachineRecord {
   refuse(privilegeProblems());
   const record = requireRecord(state);
   if (record.role !== 'server')
     throw new OperatingError('NOT_A_SERVER', 'this machine is a worker: run this on a server');
+  return record;
+}
+
+/** The record of a server that has a member of the store. @throws OperatingError `NOT_A_SERVER`, `EXTERNAL_DATASTORE` */
+export function requireMember(state: StateDirectory): MachineRecord {
+  const record = requireServer(state);
   if (!readDatastore(state)) return record;
-  const advice = `use that etcd's own tools, and keep a copy of ${state.pki}, without which its Secrets can't be read`;
+  const advice = "its snapshots and its recovery are up to that etcd's own tools; `flotilla backup` works";
   throw new OperatingError('EXTERNAL_DATASTORE', `this cluster is stored in an existing etcd: ${advice}`);
 }
 
@@ -62,7 +69,7 @@ export async function takeBackup(
   context: MachineContext,
 ): Promise<void> {
   const { state, clock, signal, report } = context;
-  const record = requireMember(state);
+  const record = requireServer(state);
   refuse(existsSync(file) ? [`${file} exists: choose another name`] : []);
   refuse(existsSync(join(file, '..')) ? [] : [`the directory of ${file} does not exist`]);
   const archive: Archive = { file, passphrase: await passphrase() };
@@ -72,9 +79,12 @@ export async function takeBackup(
     tlsSans: record.tlsSans,
   };
   await withScratch(join(state.snapshots, `backup-${process.pid}`), async (directory) => {
-    const revision = await withOwnMember(context, (etcd) => saveSnapshot(etcd, join(directory, snapshotName), signal));
+    const [snapshot, datastore] = [join(directory, snapshotName), readDatastore(state)];
+    const etcd = datastore && openStoreClient(datastore);
+    const datastoreRevision = etcd && (await snapshotOfDatastore(etcd, snapshot, signal).finally(() => etcd.close()));
+    const revision = datastoreRevision ?? (await withOwnMember(context, (own) => saveSnapshot(own, snapshot, signal)));
     report(`took a snapshot of revision ${revision}; encrypting it with the cluster's keys`);
-    await writeBackup(archive, { state, manifest, directory });
+    await writeBackup(archive, { state, manifest: { ...manifest, datastoreRevision }, directory });
   });
   await withClients(context, record, ({ api }) => publish(api, 'lastBackup', manifest.takenAt, signal)).catch(
     (error: unknown) => report(`the backup is complete, but \`flotilla status\` will not show it: ${messageOf(error)}`),

@@ -21,10 +21,11 @@ export async function startRestored(
   await beginGeneration(state, clock.wallMs());
   await createStore(join(backup.directory, snapshotName), {
     directory: state.brain(record.nodeName),
+    datastoreRevision: backup.datastoreRevision,
     ...ownMember(record),
   });
   writeMachineRecord(state, { ...record, initialCluster: resumedCluster(record) });
-  report(`restored revision ${backup.revision} of ${backup.takenAt}`);
+  report(`restored revision ${backup.datastoreRevision ?? backup.revision} of ${backup.takenAt}`);
   await service.start();
   await waitUntil(context, () => freeName(backup, record, context).then(() => undefined));
 }
