@@ -1,5 +1,6 @@
 /** `init` and `join` where something is wrong or unusual. The scenarios that need a cluster of their own run at full size. */
 import { existsSync, readFileSync } from 'node:fs';
+import { secrets } from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { sourceFile } from '../../hosts/commands.ts';
@@ -57,9 +58,11 @@ void t.test('the checks name every cause, and change nothing', { skip }, async (
   t.match(init, /the Service range 10\.96\.0\.0\/12 overlaps this machine's network 10\.100\.0\.0\/24 on eth0/);
   t.match(init, /--datastore-endpoint nonsense can't be used/);
 
-  await host.sh('busybox httpd -p 6443');
-  const local = await refusal('init', '--foreground', '--runtime', 'containerd', '--node-name', 'A_1');
+  await host.sh('busybox httpd -p 6443; mkdir -p /var/lib/mine/logs; touch /var/lib/mine/logs/app.log');
+  const flags = ['--runtime=containerd', '--node-name=A_1', '--state-dir=/var/lib/mine'];
+  const local = await refusal('init', '--foreground', ...flags);
   for (const cause of [
+    /\/var\/lib\/mine\/logs is not Flotilla's/,
     /"A_1" can't be a node's name/,
     /TCP port 6443, for the API server, is in use/,
     /containerd does not answer/,
@@ -143,6 +146,34 @@ scenario('a server whose address changes comes back, and a worker returns by joi
   t.same(await membersOf(b), ['a voter', 'b voter', 'c voter']);
 });
 
+scenario('five servers are five voters, and tolerate the loss of two', async (t, hosts) => {
+  const a = await started(await hosts.add('a'), 'init');
+  const join = async (name: string) => started(await hosts.add(name), 'join', await createToken(a, 'server'));
+  const [b] = await Promise.all([join('b'), join('c'), join('d')]);
+  t.equal((await membersOf(a)).filter((member) => member.endsWith('learner')).length, 1, 'four are three voters');
+  const e = await join('e');
+  t.match(e.daemon.output(), '5 voters, and tolerates the failure of 2 servers');
+
+  await Promise.all([a.host.powerOff(), b.host.powerOff()]);
+  await eventually('the other three take a write', async () => (await createToken(e, 'server')) !== '');
+  for (const name of ['a', 'b']) await e.host.sh('flotilla node remove --force "$1"', name);
+  t.same(await membersOf(e), ['c voter', 'd voter', 'e voter']);
+});
+
+scenario('an undone init keeps the images from before, and leave removes them', async (t, hosts) => {
+  const host = await hosts.add('a');
+  await host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
+  const { daemon } = startMachine(host, 'init');
+  await daemon.printed(/member is ready/);
+  await daemon.stop('SIGINT');
+  t.match(daemon.output(), 'All changes were undone');
+  t.match(await host.sh('flotilla image ls'), 'busybox');
+  const a = await started(host, 'init');
+  await startSleeper(await adminClient(hosts, a), a, busyboxImage);
+  await host.sh('flotilla leave --force');
+  t.equal(await tracesOn(host), '');
+});
+
 scenario(
   'certificates are renewed while running, also after they have expired',
   async (t, hosts) => {
@@ -166,25 +197,42 @@ scenario(
 );
 
 scenario(
-  'a cluster runs on an existing etcd and on containerd',
+  'a cluster runs on an existing etcd, over TLS, and on containerd',
   async (t, hosts) => {
     const [first, second] = await Promise.all([hosts.add('a'), hosts.add('b')]);
-    const url = 'http://192.0.2.1:2379';
+    const [url, certs] = ['https://192.0.2.1:2379', `${hosts.directory}/certs`];
+    await first.sh('flotilla certs etcd=192.0.2.1 --dir "$1"', certs);
     const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
+    const pair = [`--cert-file=${certs}/etcd-server.crt`, `--key-file=${certs}/etcd-server.key`];
+    const clients = ['--client-cert-auth', `--trusted-ca-file=${certs}/ca.crt`];
     await hosts.outside
-      .start(['etcd', `--data-dir=${hosts.directory}/etcd`, ...urls])
-      .printed(/serving insecure client/);
+      .start(['etcd', `--data-dir=${hosts.directory}/etcd`, ...urls, ...pair, ...clients])
+      .printed(/serving client (requests|traffic)/);
     await hosts.startContainerd(second);
-    const a = await started(first, 'init', '--datastore-endpoint', url);
+    const datastore = [
+      `--datastore-endpoint=${url}`,
+      `--datastore-cafile=${certs}/ca.crt`,
+      `--datastore-certfile=${certs}/root-client.crt`,
+      `--datastore-keyfile=${certs}/root-client.key`,
+    ];
+    const a = await started(first, 'init', ...datastore);
     const b = await started(second, 'join', await createToken(a, 'server'), '--runtime', 'containerd');
     t.notOk([first, second].some((host) => existsSync(host.path(`${stateDirectory}/brain`))));
     await startSleeper(await adminClient(hosts, b), b, busyboxImage);
     t.match(await second.sh('flotilla get nodes -o wide'), /\nb .*containerd:/);
     t.match(await second.flotilla('leave', '--force'), { code: 0 });
     t.equal(await second.sh('ctr --namespace k8s.io containers list --quiet'), '');
-    t.match(await second.flotilla('init', '--foreground', '--datastore-endpoint', url), {
-      stderr: /holds a cluster already/,
-    });
+    t.match(await second.flotilla('init', '--foreground', ...datastore), { stderr: /holds a cluster already/ });
+
+    const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { namespace: 'default', name: 'kept' } } as const;
+    await (await adminClient(hosts, a)).resource(secrets).create({ ...secret, data: { password: 'c2VjcmV0' } });
+    const [backup, passphrase] = [`${hosts.directory}/backup`, `${hosts.directory}/passphrase`];
+    await first.sh('echo secret >"$2"; flotilla backup "$1" <"$2"', backup, passphrase);
+    await first.powerOff();
+    const restored = await started(second, 'restore', backup, `--passphrase-file=${passphrase}`);
+    t.same(await membersOf(restored), ['b voter'], 'its backup is restored to a store of its own');
+    const { data } = await (await adminClient(hosts, restored)).resource(secrets).get(secret.metadata);
+    t.same(data, { password: 'c2VjcmV0' });
   },
   'etcd',
   'containerd',
