@@ -11,6 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   type KubeObject,
   type Node,
+  type PodMetrics,
   certificateSigningRequests,
   configMaps,
   leases,
@@ -332,12 +333,10 @@ t.test("a kubelet can't forge or break the metrics of another node's pods", asyn
   await startNode('lying', () => ({ pods: [statsOf(honest, 1)] }));
   await startNode('malformed', () => ({ pods: [{}] }));
   await startNode('oversized', (uid) => ({ pods: [statsOf(uid, 1)], padding: 'x'.repeat(16 * 1024 ** 2) }));
-  // A consistent read, so that the API server's cache has the ports.
-  await api.resource(nodes).list();
-  const { items } = await cluster
-    .client({ cert: String(access.tls?.cert), key: String(access.tls?.key) })
-    .resource(podMetrics)
-    .list({ namespace });
+  const metrics = cluster.client({ cert: String(access.tls?.cert), key: String(access.tls?.key) }).resource(podMetrics);
+  let items: readonly PodMetrics[] = [];
+  // On a busy machine a scrape may time out.
+  await until(async () => ({ items } = await metrics.list({ namespace })).items.length > 0);
   t.same(
     items.map(({ metadata, containers }) => [metadata.name, containers[0]?.usage['cpu']]),
     [['honest', '7n']],

@@ -63,7 +63,13 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
   const randomness = options.randomness ?? systemRandomness;
   const logger = options.logger ?? silentLogger;
   const { tls, isHeavyWriter = false, prefersFirst = false } = options;
-  const endpoints = createEndpoints({ endpoints: options.endpoints, tls, pinsCluster: prefersFirst, randomness, logger });
+  const endpoints = createEndpoints({
+    endpoints: options.endpoints,
+    tls,
+    pinsCluster: prefersFirst,
+    randomness,
+    logger,
+  });
   if (prefersFirst) preferFirst(endpoints, clock);
   const caller = createCaller({
     endpoints,

@@ -77,7 +77,8 @@ t.test('a kubelet whose new address is refused gives up its old one, so that two
     { type: 'Hostname', address: 'node-1' },
   ];
   bench.api.intercept = (call) => {
-    if (JSON.stringify(call).includes('"127.0.0.1"')) throw forbidden({ group: '', resource: 'nodes' }, 'node-1', 'it is taken');
+    if (JSON.stringify(call).includes('"127.0.0.1"'))
+      throw forbidden({ group: '', resource: 'nodes' }, 'node-1', 'it is taken');
   };
   const patch = { type: 'application/merge-patch+json', body: { status: { addresses: old } } } as const;
   await resource.patch({ name: 'node-1' }, patch, { subresource: 'status' });

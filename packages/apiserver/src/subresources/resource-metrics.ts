@@ -169,7 +169,13 @@ function periodOf(cpu: CpuStats | undefined): Period | undefined {
 }
 
 /** Undefined before the rate of processor time is known. */
-function usageOf({ cpu, memory }: { readonly cpu?: CpuStats; readonly memory?: MemoryStats }): ResourceList | undefined {
+function usageOf({
+  cpu,
+  memory,
+}: {
+  readonly cpu?: CpuStats;
+  readonly memory?: MemoryStats;
+}): ResourceList | undefined {
   if (cpu?.usageNanoCores === undefined || !memory) return undefined;
   return {
     cpu: canonicalQuantity(`${cpu.usageNanoCores}n`),

@@ -60,7 +60,7 @@ export async function snapshotOfDatastore(etcd: EtcdClient, file: string, signal
   const objects = prefixRange('/registry/');
   const { revision } = (await etcd.kv.range({ ...objects, countOnly: true }, { signal })).header;
   async function* pages(): AsyncGenerator<readonly KeyValue[]> {
-    for (let { key } = objects; ; ) {
+    for (let { key } = objects; ;) {
       const { kvs, more } = await etcd.kv.range({ ...objects, key, revision, limit: keysPerPage }, { signal });
       yield kvs.filter(({ lease }) => lease === 0n);
       const last = kvs.at(-1);

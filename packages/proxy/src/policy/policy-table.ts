@@ -111,7 +111,8 @@ function unknownPods({ policies, pods, nodeName, family }: PolicyInput, podCidrs
   const ranges = merged(podCidrs.flatMap((cidr) => addressRanges(cidr, family)));
   const closed = (type: 'Ingress' | 'Egress') => (policies.some((policy) => isolates(policy, type)) ? ranges : []);
   const known = placesOf({ pods, nodeName, family }).filter(
-({ pod, number }) => pod.spec.nodeName === nodeName && includes(ranges, number));
+    ({ pod, number }) => pod.spec.nodeName === nodeName && includes(ranges, number),
+  );
   const probe = family === 'IPv4' ? probeAddressIn(podCidrs) : undefined;
   const addresses = [...known.map(({ address }) => address), ...(probe === undefined ? [] : [probe])];
   return { ingress: closed('Ingress'), egress: closed('Egress'), known: addresses };
