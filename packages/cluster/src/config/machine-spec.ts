@@ -68,7 +68,6 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     authentication: 'certificates',
     apiServer: { certSans: [...new Set(certSans)] },
     controllers: ['*', 'rebalance-controller'],
-    grpcEngine: 'builtin',
     runtime: { ...record.runtime, keepPods: true },
     network: { podCidr, serviceCidr, dns: { address: ipAddressIn(serviceCidr, dnsService), servers: [] } },
     metricsPorts: {
