@@ -43,7 +43,7 @@ export const benchmark: Benchmark = {
         samples.add({ name: `${name}: CPU`, side: 'flotilla', unit: '% of a core', goal: cpuGoal }, cpuPercent);
         samples.add({ name: `${name}: RSS`, side: 'flotilla', unit: 'MiB', goal: memoryGoal }, rssMiB);
         samples.add({ name: `${name}: PSS`, side: 'flotilla', unit: 'MiB' }, pssMiB);
-        const daemons = ['node-1', 'node-1-proxy', 'dns'].map((one) => cluster.pidOf(one));
+        const daemons = ['node-1', 'node-1-proxy', 'dns-1'].map((one) => cluster.pidOf(one));
         const helpers = daemons.flatMap(descendantsOf).filter((one) => !isPodProgram(one));
         const memory = { side: 'flotilla', unit: 'MiB' } as const;
         samples.add({ name: `${helpers.length} helper processes: PSS alone`, ...memory }, pssAloneMiB(helpers));
