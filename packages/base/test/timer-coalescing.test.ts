@@ -10,7 +10,7 @@ t.test('programs that start at different times go on together', async (t) => {
       repeat(periodMs, rung);
     });
   };
-  for (const periodMs of [2_500, 2_500, 5_000]) {
+  for (const periodMs of [2_000, 2_000, 4_000]) {
     const rung: number[] = [];
     rungAtMs.push(rung);
     repeat(periodMs, rung);
