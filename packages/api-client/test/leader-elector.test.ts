@@ -197,7 +197,9 @@ t.test('without elections a plain Lease decides, by each candidate’s own clock
   const blockA = { identity: 'a' };
   server.intercept = ({ verb, body }) => {
     const lease = body as { spec?: { holderIdentity?: string } } | undefined;
-    if (verb === 'update' && lease?.spec?.holderIdentity === blockA.identity) throw new Error('a is cut off');
+    const holder = lease?.spec?.holderIdentity;
+    const isReleaseByA = holder === '' && b.terms.length === 0;
+    if (verb === 'update' && (holder === blockA.identity || isReleaseByA)) throw new Error('a is cut off');
   };
   await clock.advance(4000);
   t.equal(a.elector.isLeader, false, 'a steps down before b may take over');
@@ -215,6 +217,45 @@ t.test('without elections a plain Lease decides, by each candidate’s own clock
   a.stop.abort();
   await clock.advance(10);
   await a.running;
+});
+
+t.test('fenced and unfenced candidates respect each other’s Lease', async (t) => {
+  const clock = createManualClock();
+  const server = createMemoryServer({ clock });
+  const stop = async (candidate: Candidate): Promise<void> => {
+    candidate.stop.abort();
+    await clock.advance(10);
+    await candidate.running;
+  };
+  let cutOff = 'nobody';
+  server.intercept = ({ verb, body }) => {
+    if (verb === 'update' && JSON.stringify(body).includes(`"holderIdentity":"${cutOff}"`)) throw new Error('cut off');
+  };
+  const plain = startCandidate(clock, { client: server.client({ elections: false }), identity: 'plain' });
+  await clock.advance(10);
+  const fenced = startCandidate(clock, { client: server.client(), identity: 'fenced' });
+  const leadersDuring = async (seconds: number): Promise<readonly string[]> => {
+    const seen = new Set<string>();
+    for (let step = 0; step < seconds * 4; step++) {
+      await clock.advance(250);
+      seen.add([plain.elector.isLeader && 'plain', fenced.elector.isLeader && 'fenced'].filter(Boolean).join('+'));
+    }
+    return [...seen];
+  };
+  t.same(await leadersDuring(30), ['plain']);
+  t.equal(server.elections.leader('kube-test'), undefined, 'a candidacy would block the writes of the same user');
+
+  cutOff = 'plain';
+  t.same(await leadersDuring(12), ['plain', '', 'fenced']);
+  cutOff = 'nobody';
+  t.same(await leadersDuring(60), ['fenced']);
+
+  cutOff = 'fenced';
+  t.same(await leadersDuring(60), ['fenced', '', 'plain']);
+  t.equal(server.elections.leader('kube-test'), undefined);
+  await stop(fenced);
+  await stop(plain);
+  t.equal(clock.pending, 0, 'no timer is left');
 });
 
 t.test('caches that have reached the elected revision show all that earlier leaders wrote', async (t) => {

@@ -195,6 +195,7 @@ const examples = join(dirname(fileURLToPath(import.meta.url)), '../../../example
 
 t.test('a plugin of one’s own is a module that the configuration names', async (t) => {
   const { client, run, place } = await cluster(t, await readConfiguration(join(examples, 'scheduler.yaml')));
+  await run(100);
   for (const [name, rack] of Object.entries({ a: 'r1', b: 'r1', c: 'r2' })) {
     await client.resource(nodes).create(node(name, { labels: { rack } }));
   }

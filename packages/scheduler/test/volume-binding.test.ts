@@ -76,8 +76,9 @@ t.test('a scheduler stops although a pod waits for its volume', async (t) => {
 
 for (const provisioner of [noProvisioner, 'example.com/disks']) {
   t.test(`the second pod of a claim keeps to the choice for the first, with ${provisioner}`, async (t) => {
-    const { hold, offer, use, place } = await waitingClaim(t, provisioner);
+    const { hold, offer, use, place, run } = await waitingClaim(t, provisioner);
     if (provisioner === noProvisioner) for (const name of ['a', 'b']) await offer(name);
+    await run(100);
     const release = hold(({ ref }) => ref.resource.startsWith('persistentvolume'));
     await use('first', 'a');
     await use('second', 'b');

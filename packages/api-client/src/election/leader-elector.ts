@@ -12,24 +12,19 @@
  * candidate's key is made when it enters the election, while the current leader is still writing.
  */
 import { setMaxListeners } from 'node:events';
-import type { Lease } from '@flotilla/api';
 import {
   AssertionFailure,
   type Clock,
   type Logger,
   type Randomness,
-  messageOf,
   silentLogger,
-  sleep,
   systemClock,
   systemRandomness,
-  untilSharedMoment,
 } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
 import type { ElectionOptions, Leadership } from './election.ts';
 import { isLeaderFenced, isUnimplemented } from '../transport/errors.ts';
 import { fencedElection } from './fenced-election.ts';
-import { heldLease, readLease, writeLease } from './lease-object.ts';
 import { plainElection } from './plain-election.ts';
 import type { Fence } from '../transport/transport.ts';
 
@@ -93,14 +88,11 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
     signal.addEventListener('abort', stop, { once: true });
     const term = { fence, electedRevision, client: fence ? client.withFence(fence) : client, signal: over.signal };
 
-    // The work begins with a list for each of its informers. The Lease must not queue behind those.
-    const shown = fence && endingOf(showLease(term, electionOptions));
     const work = endingOf(options.onStartedLeading(term));
-    const showing = shown ?? work;
-    const ending = await Promise.race([lost.then((reason): Ending => ({ reason })), work, showing]);
+    const ending = await Promise.race([lost.then((reason): Ending => ({ reason })), work]);
     stop();
     signal.removeEventListener('abort', stop);
-    const endings = [ending, ...(await Promise.all([work, showing]))];
+    const endings = [ending, await work];
 
     const bug = endings.find((one) => 'failure' in one && one.failure instanceof AssertionFailure) ?? ending;
     if ('failure' in bug) throw bug.failure;
@@ -132,40 +124,11 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
   };
 }
 
-/** How a task of a term ended. A lost fence is a normal ending. */
+/** How the work of a term ended. A lost fence is a normal ending. */
 function endingOf(work: Promise<void>): Promise<Ending> {
   return work.then(
     () => ({ reason: 'the work finished' }),
     (failure: unknown) =>
       isLeaderFenced(failure) ? { reason: 'a write was fenced: there is a new leader' } : { failure },
   );
-}
-
-/**
- * The Lease object is informational only. It is written less often than the real lease is renewed, and its duration is
- * longer to match.
- */
-const shownTtls = 3;
-/** A short TTL buys a fast failover, and need not cost more writes than the default one. */
-const minShownSeconds = 45;
-const showRetryMs = 2_000;
-
-/** Keeps the Lease object current while the term lasts. Only a lost fence makes it fail. */
-async function showLease(term: LeaderTerm, options: ElectionOptions): Promise<void> {
-  const { name, identity, clock, logger } = options;
-  const ttlSeconds = Math.max(minShownSeconds, shownTtls * options.ttlSeconds);
-  let written: Lease | undefined;
-  while (!term.signal.aborted) {
-    try {
-      const old = written ?? (await readLease(term.client, name, term.signal));
-      written = undefined;
-      const lease = heldLease(old, { name, identity, ttlSeconds, nowMs: clock.wallMs() });
-      written = await writeLease(term.client, lease, term.signal);
-    } catch (error) {
-      if (isLeaderFenced(error)) throw error;
-      if (!term.signal.aborted)
-        logger.debug('failed to update the Lease', { election: name, reason: messageOf(error) });
-    }
-    await sleep(clock, written ? untilSharedMoment(clock, (ttlSeconds * 1000) / 2) : showRetryMs, term.signal);
-  }
 }

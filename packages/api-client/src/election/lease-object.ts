@@ -1,57 +1,149 @@
-/** The coordination.k8s.io/v1 Lease of a leader, as `kubectl get leases -n kube-system` shows it. */
+/**
+ * The coordination.k8s.io/v1 Lease of an election, used as client-go uses it. Every leader holds it, with or without a fence, so
+ * Flotilla's candidates and Kubernetes' exclude each other.
+ *
+ * A candidate takes another holder's Lease once it has seen no change for the Lease's duration *on its own clock*; written times are
+ * never compared with it. A fenced leader need not wait for a fenced predecessor, whose writes already fail.
+ */
 import { type Lease, leases, microTimestamp } from '@flotilla/api';
+import { type Timer, messageOf, sleep } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
-import { isNotFound } from '../transport/errors.ts';
+import { isConflict, isLeaderFenced, isNotFound, unlessNotFound } from '../transport/errors.ts';
+import type { ElectionOptions } from './election.ts';
 
-export const leaseNamespace = 'kube-system';
+const namespace = 'kube-system';
 
-export interface LeaseHolder {
-  readonly name: string;
-  readonly identity: string;
-  readonly ttlSeconds: number;
-  /** Wall clock, milliseconds. */
-  readonly nowMs: number;
+/** Repeats `spec.renewTime` when a fenced leader writes. Other holders keep annotations, so their writes make it stale. */
+const fencedRenewal = 'flotilla.dev/fenced-renew-time';
+
+export interface Acquisition {
+  readonly lease: Lease;
+  /** True if a holder without a fence wrote the Lease last. */
+  readonly followsUnfenced: boolean;
 }
 
-/** Returns the Lease with `holder` as its holder. A new holder counts as a transition. */
-export function heldLease(old: Lease | undefined, { name, identity, ttlSeconds, nowMs }: LeaseHolder): Lease {
+export interface Renewal {
+  /** Milliseconds until the next renewal. */
+  delayMs(): number;
+  /** The leader steps down this long after its last renewal. Must be shorter than the Lease's duration. */
+  readonly deadlineMs: number;
+}
+
+/** Methods that write take the term's client, which carries the fence. */
+export interface LeaseLock {
+  isHeldByAnother(signal: AbortSignal): Promise<boolean>;
+  /** Acquires or renews the Lease. Returns undefined while another candidate holds it. */
+  acquire(client: ApiClient, signal: AbortSignal): Promise<Acquisition | undefined>;
+  /** Renews the Lease until it is lost or the signal is aborted, and resolves with the reason. Never rejects. */
+  hold(client: ApiClient, renewal: Renewal, signal: AbortSignal): Promise<string>;
+  release(signal: AbortSignal): Promise<void>;
+}
+
+export interface LeaseLockOptions extends ElectionOptions {
+  readonly durationSeconds: number;
+  readonly isFenced: boolean;
+}
+
+export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
+  const { name, identity, ttlSeconds, durationSeconds, isFenced, clock, logger } = options;
+  const resource = options.client.resource(leases);
+  const retryMs = (ttlSeconds * 1000) / 5;
+  let observed: { readonly resourceVersion: string | undefined; readonly atMs: number } | undefined;
+  /** The last write, which saves the next renewal a read. */
+  let written: Lease | undefined;
+  let renewedMs = 0;
+
+  const read = (signal: AbortSignal): Promise<Lease | undefined> =>
+    unlessNotFound(resource.get({ namespace, name }, { signal }));
+
+  const excludesUs = (lease: Lease | undefined): boolean => {
+    if (!lease || (isFenced && hasFencedHolder(lease))) return false;
+    const { resourceVersion } = lease.metadata;
+    if (!observed || observed.resourceVersion !== resourceVersion)
+      observed = { resourceVersion, atMs: clock.monotonicMs() };
+    const { holderIdentity = '', leaseDurationSeconds = durationSeconds } = lease.spec ?? {};
+    if (holderIdentity === '' || holderIdentity === identity) return false;
+    return clock.monotonicMs() < observed.atMs + leaseDurationSeconds * 1000;
+  };
+
+  const acquire: LeaseLock['acquire'] = async (client, signal) => {
+    const startedMs = clock.monotonicMs();
+    const cached = written;
+    written = undefined;
+    const old = cached ?? (await read(signal));
+    if (excludesUs(old)) return undefined;
+    const held = heldLease(old, options, clock.wallMs());
+    const writer = client.resource(leases);
+    try {
+      written = await (old ? writer.update(held, { signal }) : writer.create(held, { signal }));
+    } catch (error) {
+      if (cached && (isConflict(error) || isNotFound(error))) return acquire(client, signal);
+      throw error;
+    }
+    renewedMs = startedMs;
+    return { lease: written, followsUnfenced: old !== undefined && !hasFencedHolder(old) };
+  };
+
+  return {
+    isHeldByAnother: async (signal) => excludesUs(await read(signal)),
+    acquire,
+    async hold(client, { delayMs, deadlineMs }, released) {
+      const expired = new AbortController();
+      const signal = AbortSignal.any([released, expired.signal]);
+      const setDeadline = (): Timer => clock.after(renewedMs + deadlineMs - clock.monotonicMs(), () => expired.abort());
+      let deadline = setDeadline();
+      await sleep(clock, delayMs(), signal);
+      while (!signal.aborted) {
+        try {
+          const renewed = await acquire(client, signal);
+          deadline.cancel();
+          if (!renewed) return 'another candidate holds the Lease';
+          deadline = setDeadline();
+          await sleep(clock, delayMs(), signal);
+        } catch (error) {
+          if (isLeaderFenced(error)) expired.abort();
+          if (!signal.aborted) logger.debug('failed to renew the Lease', { election: name, reason: messageOf(error) });
+          await sleep(clock, retryMs, signal);
+        }
+      }
+      deadline.cancel();
+      return released.aborted ? 'released' : 'failed to renew the Lease';
+    },
+    async release(signal) {
+      written = undefined;
+      const lease = await read(signal);
+      if (lease?.spec?.holderIdentity !== identity) return;
+      const spec = { holderIdentity: '', leaseDurationSeconds: 1, renewTime: microTimestamp(clock.wallMs()) };
+      await resource.update({ ...lease, spec: { ...lease.spec, ...spec } }, { signal });
+    },
+  };
+}
+
+function hasFencedHolder({ metadata, spec }: Lease): boolean {
+  return spec?.renewTime !== undefined && metadata.annotations?.[fencedRenewal] === spec.renewTime;
+}
+
+/** Returns the Lease with this candidate as its holder. A new holder counts as a transition. */
+function heldLease(old: Lease | undefined, options: LeaseLockOptions, nowMs: number): Lease {
+  const { name, identity, durationSeconds, isFenced } = options;
   const now = microTimestamp(nowMs);
+  const metadata = old?.metadata ?? { name, namespace };
   const previous = old?.spec;
   const kept = previous?.holderIdentity === identity;
   const transitions = previous?.leaseTransitions ?? 0;
   return {
     apiVersion: 'coordination.k8s.io/v1',
     kind: 'Lease',
-    metadata: old?.metadata ?? { name, namespace: leaseNamespace },
+    metadata: isFenced
+      ? { ...metadata, annotations: { ...old?.metadata.annotations, [fencedRenewal]: now } }
+      : metadata,
     spec: {
       ...previous,
       holderIdentity: identity,
-      leaseDurationSeconds: ttlSeconds,
+      leaseDurationSeconds: durationSeconds,
       acquireTime: kept ? (previous.acquireTime ?? now) : now,
       renewTime: now,
       leaseTransitions: !old || kept ? transitions : transitions + 1,
     },
   };
-}
-
-/** Returns the Lease without a holder. */
-export function releasedLease(old: Lease, nowMs: number): Lease {
-  const now = microTimestamp(nowMs);
-  return { ...old, spec: { ...old.spec, holderIdentity: '', leaseDurationSeconds: 1, renewTime: now } };
-}
-
-export async function readLease(client: ApiClient, name: string, signal: AbortSignal): Promise<Lease | undefined> {
-  try {
-    return await client.resource(leases).get({ namespace: leaseNamespace, name }, { signal });
-  } catch (error) {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  }
-}
-
-/** Creates the Lease, or updates it with the resourceVersion that was read. */
-export function writeLease(client: ApiClient, lease: Lease, signal: AbortSignal): Promise<Lease> {
-  const resource = client.resource(leases);
-  const exists = lease.metadata.resourceVersion !== undefined;
-  return exists ? resource.update(lease, { signal }) : resource.create(lease, { signal });
 }
