@@ -111,3 +111,10 @@ void t.test('services, ingresses and volumes are warned of fields that are ignor
   t.match(warningsOf('v1 PersistentVolume', { spec: { persistentVolumeReclaimPolicy: 'Recycle' } }), ['is deprecated']);
   t.end();
 });
+
+void t.test('a pod that the scheduler will not place is warned of', (t) => {
+  const needs = { resourceClaims: [{ name: 'a', resourceClaimName: 'a' }], schedulingGroup: { podGroupName: 'a' } };
+  t.match(ofPod(needs), [/^spec.resourceClaims: .* stay Pending/u, /^spec.schedulingGroup: .* stay Pending/u]);
+  t.same(ofPod({ ...needs, schedulerName: 'another' }), []);
+  t.end();
+});

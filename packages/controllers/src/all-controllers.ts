@@ -39,6 +39,7 @@ import { resourceQuotaController } from './resource-quota/index.ts';
 import { rootCaPublisher } from './root-ca-publisher/index.ts';
 import { serviceAccountTokenController } from './service-account-token/index.ts';
 import { serviceAccountController } from './service-account/index.ts';
+import { serviceCidrController } from './service-cidr/index.ts';
 import { statefulSetController } from './stateful-set/index.ts';
 import { taintEvictionController } from './taint-eviction/index.ts';
 import { tokenCleaner } from './token-cleaner/index.ts';
@@ -75,6 +76,7 @@ export const allControllers: readonly ControllerDefinition[] = [
   endpointSliceController,
   endpointsController,
   endpointSliceMirroringController,
+  serviceCidrController,
   namespaceController,
   garbageCollector,
   nodeLifecycleController,

@@ -7,12 +7,14 @@ import {
   configMaps,
   endpointSlices,
   endpoints,
+  ipAddresses,
   isControlledBy,
   nodes,
   persistentVolumeClaims,
   pods,
   secrets,
   serviceAccounts,
+  serviceCidrs,
   services,
 } from '@flotilla/api';
 import t, { type Test } from 'tap';
@@ -74,6 +76,42 @@ for (const [when, act] of Object.entries(ends)) {
     t.same(await mirrored(cluster), []);
   });
 }
+
+t.test('handwritten Endpoints wait for their Service, and are deleted with it', async (t) => {
+  const { client, clock } = await clusterWith(t, ['endpoints-controller']);
+  const count = async (): Promise<number> => {
+    await clock.advance(1000);
+    return (await client.resource(endpoints).list()).items.length;
+  };
+  await client.resource(endpoints).create({ apiVersion: 'v1', kind: 'Endpoints', metadata: outside });
+  t.equal(await count(), 1);
+  const service: Service = { apiVersion: 'v1', kind: 'Service', metadata: outside, spec: { ports: [{ port: 80 }] } };
+  await client.resource(services).create(service);
+  t.equal(await count(), 1);
+  await client.resource(services).delete(outside);
+  t.equal(await count(), 0);
+});
+
+t.test('a ServiceCIDR is marked Ready, and outlives its deletion while it is in use', async (t) => {
+  const { client, clock } = await clusterWith(t, ['service-cidr-controller']);
+  const readiness = async (): Promise<readonly unknown[]> => {
+    await clock.advance(11_000);
+    return (await client.resource(serviceCidrs).list()).items.map(({ status }) => status?.conditions?.[0]?.status);
+  };
+  const apiVersion = 'networking.k8s.io/v1';
+  const range = { name: 'extra' };
+  const address = { name: '10.7.0.5', labels: { 'ipaddress.kubernetes.io/managed-by': 'ipallocator.k8s.io' } };
+  const parentRef = { resource: 'services', ...outside };
+  await client
+    .resource(serviceCidrs)
+    .create({ apiVersion, kind: 'ServiceCIDR', metadata: range, spec: { cidrs: ['10.7.0.0/24'] } });
+  await client.resource(ipAddresses).create({ apiVersion, kind: 'IPAddress', metadata: address, spec: { parentRef } });
+  t.same(await readiness(), ['True']);
+  await client.resource(serviceCidrs).delete(range);
+  t.same(await readiness(), ['False']);
+  await client.resource(ipAddresses).delete(address);
+  t.same(await readiness(), []);
+});
 
 const scratch = { namespace: 'default', name: 'web-scratch' };
 const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };

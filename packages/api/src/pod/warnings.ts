@@ -31,6 +31,7 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
   const ports = containers.flatMap(({ item, at }) => each(item.ports, `${at}.ports`, placed));
   return [
     ...placementWarnings(spec, path),
+    ...unschedulableWarnings(spec, path),
     ...Object.keys(metadata?.annotations ?? {}).flatMap((key) => {
       const advice = entryOf(deadAnnotations, key);
       return advice === undefined ? [] : [`${prefix}metadata.annotations[${key}]: ${advice}`];
@@ -94,6 +95,17 @@ function placementWarnings(
       ),
     ]),
   ];
+}
+
+/** Fields for which Flotilla's scheduler leaves a pod pending. */
+function unschedulableWarnings(spec: PodSpec, path: string): readonly string[] {
+  const { nodeName = '', schedulerName = 'default-scheduler', resourceClaims = [], schedulingGroup } = spec;
+  if (nodeName !== '' || schedulerName !== 'default-scheduler') return [];
+  const pending = "by Flotilla's scheduler; such pods stay Pending unless another scheduler places them";
+  return warnedOf(
+    [resourceClaims.length > 0, `${path}.resourceClaims: dynamic resource allocation is not supported ${pending}`],
+    [schedulingGroup !== undefined, `${path}.schedulingGroup: PodGroups are not supported ${pending}`],
+  );
 }
 
 function selectorWarnings(

@@ -19,6 +19,7 @@ import { messageOf } from '@flotilla/base';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { isOver } from '../job/outcome.ts';
 import { byController } from '../ownership/indexes.ts';
+import { createOwnWrites } from '../ownership/own-writes.ts';
 import { nothingSelected, ownersOf } from '../ownership/owner-kind.ts';
 
 import { referenceTo, removeJob, removeOldJobs, statusFrom } from './history.ts';
@@ -26,6 +27,7 @@ import { type Schedule, dueSince, manyMissed, scheduleOf } from './schedule.ts';
 
 /** The reconcile is scheduled this much after the due time, so that it never runs too early. */
 const slackMs = 100;
+const recheckMs = 1000;
 
 export const cronJobController: ControllerDefinition = {
   name: 'cronjob-controller',
@@ -33,10 +35,15 @@ export const cronJobController: ControllerDefinition = {
   reads: [cronJobs, jobs],
   register(context) {
     const { caches, clock, enqueueOn } = context;
+    const [statuses, creations] = [createOwnWrites(), createOwnWrites()];
     enqueueOn(cronJobs, (cronJob) => [keyOf(cronJob)]);
     enqueueOn(jobs, ownersOf(caches, nothingSelected(cronJobs)));
 
     return async (key, signal) => {
+      // While one cache lags behind a run, its job would look unexpected, and a replaced job missing.
+      const isSeen =
+        statuses.areSeen(key, caches.of(cronJobs).revision) && creations.areSeen(key, caches.of(jobs).revision);
+      if (!isSeen) return { requeueAfterMs: recheckMs };
       const cronJob = caches.of(cronJobs).get(key);
       if (!cronJob) return undefined;
       const children = await childrenOf(context, cronJob, signal);
@@ -44,8 +51,12 @@ export const cronJobController: ControllerDefinition = {
       const status = statusFrom(context, cronJob, children);
       await removeOldJobs(context, cronJob, children, signal);
       const schedule = cronJob.metadata.deletionTimestamp === undefined ? readSchedule(state) : undefined;
-      const started = schedule ? await startDue(state, { schedule, status }, signal) : { status, nextMs: undefined };
-      await writeStatus(state, started.status, signal);
+      const started: Started = schedule
+        ? await startDue(state, { schedule, status }, signal)
+        : { status, nextMs: undefined };
+      if (started.job) creations.wrote(key, started.job);
+      const written = await writeStatus(state, started.status, signal);
+      if (written) statuses.wrote(key, written);
       return started.nextMs === undefined ? undefined : { requeueAfterMs: started.nextMs - state.nowMs + slackMs };
     };
   },
@@ -89,6 +100,7 @@ function readSchedule({ context, cronJob }: State): Schedule | undefined {
 interface Started {
   readonly status: CronJobStatus;
   readonly nextMs: number | undefined;
+  readonly job?: Job | undefined;
 }
 
 async function startDue(
@@ -126,7 +138,7 @@ async function startDue(
   const kept = (status.active ?? []).filter(({ uid }) => !replaced.some(({ metadata }) => metadata.uid === uid));
   const isListed = job && kept.some(({ uid }) => uid === job.metadata.uid);
   const active = job && !isListed ? [...kept, referenceTo(job)] : kept;
-  return { status: { ...status, active, lastScheduleTime: timestamp(dueMs) }, nextMs };
+  return { status: { ...status, active, lastScheduleTime: timestamp(dueMs) }, nextMs, job };
 }
 
 function jobName({ metadata }: CronJob, dueMs: number): string {
@@ -174,12 +186,13 @@ function undefinedIfGone(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
 }
 
-async function writeStatus({ context, cronJob }: State, status: CronJobStatus, signal: AbortSignal): Promise<void> {
+/** Returns undefined if nothing was written. */
+async function writeStatus(
+  { context, cronJob }: State,
+  status: CronJobStatus,
+  signal: AbortSignal,
+): Promise<CronJob | undefined> {
   const reported = { ...cronJob, status };
-  if (sameWhenStored(cronJobs, reported, cronJob)) return;
-  try {
-    await context.client.resource(cronJobs).updateStatus(reported, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  if (sameWhenStored(cronJobs, reported, cronJob)) return undefined;
+  return await context.client.resource(cronJobs).updateStatus(reported, { signal }).catch(undefinedIfGone);
 }

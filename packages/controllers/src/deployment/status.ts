@@ -18,6 +18,7 @@ export function statusOf(rollout: Rollout, nowMs: number): DeploymentStatus {
     updatedReplicas: newest?.status?.replicas ?? 0,
     readyReplicas: sum(all, ({ status }) => status?.readyReplicas ?? 0),
     availableReplicas,
+    terminatingReplicas: sum(all, ({ status }) => status?.terminatingReplicas ?? 0),
     unavailableReplicas: Math.max(0, wantedBy(all) - availableReplicas),
   };
   const minAvailable = replicasOf(deployment.spec) - boundsOf(deployment).maxUnavailable;

@@ -5,7 +5,7 @@ import { resourceOfKind } from '../caches/every-resource.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { controllerAmong } from '../ownership/owner-kind.ts';
 
-/** @throws when an owner has no size, because the budget cannot be computed then. */
+/** Pods without a controller are not counted. @throws when an owner has no size, because the budget cannot be computed then. */
 export async function expectedPods(
   context: ControllerContext,
   selected: readonly Pod[],
@@ -14,8 +14,7 @@ export async function expectedPods(
   const owners = new Map<string, KubeObject>();
   for (const pod of selected) {
     const top = ownerOf(context, pod);
-    if (!top) throw new Error(`found no controller ref for pod "${pod.metadata.name}"`);
-    owners.set(top.metadata.uid ?? '', top);
+    if (top) owners.set(top.metadata.uid ?? '', top);
   }
   let total = 0;
   for (const owner of owners.values()) total += await sizeOf(context, owner, signal);

@@ -7,6 +7,7 @@ import {
   type Pod,
   type PodDisruptionBudget,
   type PodDisruptionBudgetStatus,
+  controllerOf,
   deployments,
   isTerminating,
   matchesLabels,
@@ -113,6 +114,7 @@ async function countsOf(
   if (maxUnavailable === undefined && typeof minAvailable !== 'string') {
     return { currentHealthy, desiredHealthy: minAvailable ?? 0, expectedPods: selected.length };
   }
+  warnOfUnmanagedPods(context, budget, selected);
   try {
     const total = await expectedPods(context, selected, signal);
     const desired =
@@ -126,6 +128,19 @@ async function countsOf(
     context.recorder.record(budget, { type: 'Warning', reason: 'CalculateExpectedPodCountFailed', message });
     return error instanceof Error ? error : new Error(messageOf(error));
   }
+}
+
+function warnOfUnmanagedPods(
+  { recorder }: ControllerContext,
+  budget: PodDisruptionBudget,
+  selected: readonly Pod[],
+): void {
+  const unmanaged = selected.find((pod) => !controllerOf(pod));
+  if (!unmanaged) return;
+  const message =
+    `Pods selected by this PodDisruptionBudget were found to be unmanaged, such as "${unmanaged.metadata.name}". ` +
+    'They are not counted as expected pods. To account for them, set ".spec.minAvailable" to an integer value.';
+  recorder.record(budget, { type: 'Warning', reason: 'UnmanagedPods', message });
 }
 
 async function writeStatus(

@@ -31,7 +31,15 @@ export const endpointsController: ControllerDefinition = {
   reads: [services, pods, nodes, endpoints],
   register({ caches, client, enqueueOn }) {
     const resource = client.resource(endpoints);
-    enqueueOn(services, (service) => [keyOf(service)]);
+    /** The Endpoints that deleted Services left behind. Handwritten ones that never had a Service stay. */
+    const abandoned = new Map<string, Endpoints>();
+    enqueueOn(services, (service, change) => {
+      const key = keyOf(service);
+      const left = change === 'deleted' ? caches.of(endpoints).get(key) : undefined;
+      if (left) abandoned.set(key, left);
+      else abandoned.delete(key);
+      return [key];
+    });
     enqueueOn(pods, servicesOf(caches));
     enqueueOn(endpoints, (object, change) => (change === 'outdated' ? [] : [keyOf(object)]));
     return async (key, signal) => {
@@ -39,9 +47,11 @@ export const endpointsController: ControllerDefinition = {
       const known = caches.of(endpoints).get(key);
       const isOurs = known?.metadata.labels?.[managedByLabel] === managedByThisController;
       if (!service || service.metadata.deletionTimestamp !== undefined) {
-        if (!known || !isOurs) return;
-        const { name, namespace, uid = '' } = known.metadata;
-        await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal }).catch(undefinedIfGone);
+        if (known && (isOurs || abandoned.get(key)?.metadata.uid === known.metadata.uid)) {
+          const { name, namespace, uid = '' } = known.metadata;
+          await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal }).catch(undefinedIfGone);
+        }
+        abandoned.delete(key);
         return;
       }
       // The Endpoints of a service without a selector are written by hand.

@@ -103,8 +103,8 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   // A namespace that is being deleted takes no new pod, and deletes the job only after its pods.
   const namespace = context.caches.of(namespaces).get(job.metadata.namespace ?? '');
   const dying = (job.metadata.deletionTimestamp ?? namespace?.metadata.deletionTimestamp) !== undefined;
-  // A surplus pod does not count as a failure.
-  if (!outcome) await untrack(context, plan.remove, signal);
+  // A surplus pod counts as a failure only if the job has failed.
+  if (outcome?.type !== 'Failed') await untrack(context, plan.remove, signal);
   const removal = await writer.remove(job, plan.remove, signal);
   const made = dying ? [] : plan.create.map((wanted) => jobPod(writer, job, wanted));
   state.sync.action = plan.remove.length > 0 ? 'pods_deleted' : made.length > 0 ? 'pods_created' : 'tracking';

@@ -49,8 +49,8 @@ export function jobPod(
   const pod = writer.draw(job, job.spec.template);
   const finalizers = [...(pod.metadata.finalizers ?? []), trackingFinalizer];
   if (index === undefined) return { ...pod, metadata: { ...pod.metadata, finalizers } };
-  const suffix = pod.metadata.name.slice(-5);
-  const name = `${job.metadata.name.slice(0, 57 - String(index).length)}-${index}-${suffix}`;
+  const generateName = `${job.metadata.name.slice(0, 57 - String(index).length)}-${index}-`;
+  const name = generateName + pod.metadata.name.slice(-5);
   const labels = { ...pod.metadata.labels, [indexKey]: String(index) };
   const annotations = {
     ...pod.metadata.annotations,
@@ -60,7 +60,7 @@ export function jobPod(
   const { containers, initContainers } = pod.spec;
   return {
     ...pod,
-    metadata: { ...pod.metadata, name, labels, annotations, finalizers },
+    metadata: { ...pod.metadata, name, generateName, labels, annotations, finalizers },
     spec: {
       ...pod.spec,
       hostname: `${job.metadata.name}-${index}`,

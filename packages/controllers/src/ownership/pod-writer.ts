@@ -51,14 +51,16 @@ export interface PodWriter {
 /** The messages of the owner's events about its pods. */
 export interface PodEventTexts {
   created(owner: KubeObject, name: string): string;
-  notCreated(owner: KubeObject, name: string, why: string): string;
+  notCreated(owner: KubeObject, pod: Pod, why: string): string;
   deleted(owner: KubeObject, name: string): string;
   notDeleted(owner: KubeObject, name: string, why: string): string;
 }
 
 const defaultTexts: PodEventTexts = {
   created: (_, name) => `Created pod: ${name}`,
-  notCreated: (_, __, why) => `Error creating: ${why}`,
+  // Without the random name, repeated failures raise the count of one event.
+  notCreated: (_, { metadata: { name, generateName = name } }, why) =>
+    `Error creating: ${why.replaceAll(name, generateName)}`,
   deleted: (_, name) => `Deleted pod: ${name}`,
   notDeleted: (_, __, why) => `Error deleting: ${why}`,
 };
@@ -95,7 +97,7 @@ export function createPodWriter(
       close();
       // The namespace is being deleted, so the owner will be deleted too.
       if (isNamespaceTerminating(error)) return undefined;
-      const message = texts.notCreated(owner, name, messageOf(error));
+      const message = texts.notCreated(owner, pod, messageOf(error));
       recorder.record(owner, { type: 'Warning', reason: 'FailedCreate', message });
       throw error;
     }
@@ -183,7 +185,15 @@ export function podOfTemplate(owner: KubeObject, template: PodTemplateSpec, name
   return {
     apiVersion: 'v1',
     kind: 'Pod',
-    metadata: { name, namespace, labels, annotations, finalizers, ownerReferences },
+    metadata: {
+      name,
+      generateName: `${owner.metadata.name}-`,
+      namespace,
+      labels,
+      annotations,
+      finalizers,
+      ownerReferences,
+    },
     spec: template.spec,
   };
 }

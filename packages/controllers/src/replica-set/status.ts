@@ -3,6 +3,7 @@ import {
   type Pod,
   type ReplicaSet,
   type ReplicaSetCondition,
+  isTerminating,
   matchesLabels,
   requirementsOfMap,
   timestamp,
@@ -16,11 +17,13 @@ export interface Availability {
   readonly fullyLabeledReplicas: number;
   readonly readyReplicas: number;
   readonly availableReplicas: number;
+  /** ReplicationControllers have no such field. */
+  readonly terminatingReplicas?: number;
   /** When the next pod becomes available by the mere passing of time, milliseconds. */
   readonly nextInMs: number | undefined;
 }
 
-export function availabilityOf({ spec }: Replicated, claimed: readonly Pod[], nowMs: number): Availability {
+export function availabilityOf({ kind, spec }: Replicated, claimed: readonly Pod[], nowMs: number): Availability {
   const templateLabels = requirementsOfMap(spec.template?.metadata.labels);
   const active = claimed.filter(isActive);
   const waits = active.map((pod) => availableInMs(pod, spec.minReadySeconds ?? 0, nowMs));
@@ -30,6 +33,7 @@ export function availabilityOf({ spec }: Replicated, claimed: readonly Pod[], no
     fullyLabeledReplicas: active.filter(({ metadata }) => matchesLabels(templateLabels, metadata.labels)).length,
     readyReplicas: active.filter(isReady).length,
     availableReplicas: waits.filter((waitMs) => waitMs === 0).length,
+    ...(kind === 'ReplicaSet' && { terminatingReplicas: claimed.filter(isTerminating).length }),
     nextInMs: pending.length === 0 ? undefined : Math.min(...pending),
   };
 }

@@ -27,7 +27,8 @@ const ownerKind = selectingOwner(statefulSets);
 /** The messages of events about members. */
 const texts: PodEventTexts = {
   created: ({ metadata }, name) => `create Pod ${name} in StatefulSet ${metadata.name} successful`,
-  notCreated: ({ metadata }, name, why) => `create Pod ${name} in StatefulSet ${metadata.name} failed error: ${why}`,
+  notCreated: ({ metadata }, pod, why) =>
+    `create Pod ${pod.metadata.name} in StatefulSet ${metadata.name} failed error: ${why}`,
   deleted: ({ metadata }, name) => `delete Pod ${name} in StatefulSet ${metadata.name} successful`,
   notDeleted: ({ metadata }, name, why) => `delete Pod ${name} in StatefulSet ${metadata.name} failed error: ${why}`,
 };

@@ -107,6 +107,19 @@ t.test('Forbid holds while the cache does not show the job', async (t) => {
   t.same(await eventsOf(cluster, 'MissingJob'), []);
 });
 
+for (const lagging of ['batch/cronjobs', 'batch/jobs']) {
+  t.test(`no job is unexpected or missing while the cache of ${lagging} lags`, async (t) => {
+    const cluster = await startCron(t, { concurrencyPolicy: 'Replace' });
+    await cluster.clock.advance(1.9 * minuteMs);
+    cluster.server.history.holdWatches(lagging);
+    await cluster.clock.advance(0.2 * minuteMs);
+    cluster.server.history.releaseWatches();
+    await cluster.clock.advance(minuteMs);
+    t.same(await times(cluster), ['01-01 00:03']);
+    t.same([await eventsOf(cluster, 'UnexpectedJob'), await eventsOf(cluster, 'MissingJob')], [[], []]);
+  });
+}
+
 t.test('Replace ends the job that runs, but never the job of this very time', async (t) => {
   const cluster = await startCron(t, { concurrencyPolicy: 'Replace' });
   await cluster.clock.advance(1.5 * minuteMs);

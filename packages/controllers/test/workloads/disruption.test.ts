@@ -2,6 +2,7 @@ import { podDisruptionBudgets, pods, replicaSets } from '@flotilla/api';
 import { podOfTemplate } from '@flotilla/controllers';
 import t from 'tap';
 import { clusterWith, webDeployment } from '../support/cluster.ts';
+import { eventsOf } from '../support/events.ts';
 
 t.test('a budget follows the size of an owner, although no pod changes', async (t) => {
   const { client, clock } = await clusterWith(t, ['disruption-controller']);
@@ -17,4 +18,25 @@ t.test('a budget follows the size of an owner, although no pod changes', async (
   await sets.update({ ...set, spec: { ...set.spec, replicas: 4 } });
   await clock.advance(1000);
   t.match((await budgets.get(metadata)).status, { expectedPods: 4, desiredHealthy: 2 });
+});
+
+t.test('a pod without a controller gets a warning, and blocks no eviction', async (t) => {
+  const cluster = await clusterWith(t, ['disruption-controller']);
+  const { client, clock } = cluster;
+  const metadata = { namespace: 'default', name: 'web' };
+  const { selector, template } = webDeployment().spec;
+  const spec = { replicas: 1, selector, template };
+  const set = await client.resource(replicaSets).create({ apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata, spec });
+  const owned = podOfTemplate(set, template, 'web-1');
+  const stray = { ...owned, metadata: { ...owned.metadata, name: 'stray', ownerReferences: [] } };
+  for (const pod of [owned, stray]) {
+    const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+    await client.resource(pods).updateStatus({ ...(await client.resource(pods).create(pod)), status });
+  }
+  const budgets = client.resource(podDisruptionBudgets);
+  const limit = { selector, maxUnavailable: 1 };
+  await budgets.create({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata, spec: limit });
+  await clock.advance(1000);
+  t.match((await budgets.get(metadata)).status, { expectedPods: 1, currentHealthy: 2, disruptionsAllowed: 2 });
+  t.match(await eventsOf(cluster, 'UnmanagedPods'), [/"stray"/u]);
 });

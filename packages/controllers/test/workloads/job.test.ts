@@ -186,6 +186,7 @@ t.test('a successPolicy completes the job early, once the other pods have ended'
   t.same(await running(cluster), []);
   t.same(await conditionsOf(cluster), ['SuccessCriteriaMet SuccessPolicy', 'Complete SuccessPolicy']);
   t.match(await statusOf(cluster), { completedIndexes: '0,2' });
+  t.notOk((await statusOf(cluster))?.failed, 'the pods that were no longer needed have not failed');
 });
 
 t.test('a job goes with its pods when its time after the end is over, which may be prolonged', async (t) => {

@@ -3,6 +3,7 @@ import { type ApiClient, apiUnreachable, clientOver } from '@flotilla/api-client
 import { OperatingError, type Randomness, seededRandomness, sleep } from '@flotilla/base';
 import t from 'tap';
 import { type Cluster, clusterWith, startCluster, webDeployment } from '../support/cluster.ts';
+import { eventsOf } from '../support/events.ts';
 
 function webReplicaSet(replicas: number): ReplicaSet {
   const { selector, template } = webDeployment().spec;
@@ -40,6 +41,33 @@ t.test('as many pods as wanted, more and fewer', async (t) => {
   t.equal((await cluster.pods()).length, 2);
   t.equal(creations.everCreated(), 5);
   await cluster.close();
+});
+
+t.test('pods have a generateName, and count as terminating until they are gone', async (t) => {
+  const cluster = await clusterWith(t, ['deployment-controller', 'replicaset-controller']);
+  const { client, clock } = cluster;
+  const { metadata } = await client.resource(deployments).create(webDeployment());
+  await clock.advance(1000);
+  const terminatingAfter = async (finalizers: readonly string[]): Promise<number | undefined> => {
+    await client.resource(pods).patch(at, { type: 'application/merge-patch+json', body: { metadata: { finalizers } } });
+    if (finalizers.length > 0) await client.resource(pods).delete(at, { gracePeriodSeconds: 0 });
+    await clock.advance(5000);
+    return (await client.resource(deployments).get(metadata)).status?.terminatingReplicas;
+  };
+  const [{ metadata: at } = { metadata }] = await cluster.pods();
+  t.equal(at.generateName, `${at.ownerReferences?.[0]?.name}-`);
+  t.equal(await terminatingAfter(['example.com/hold']), 1);
+  t.equal(await terminatingAfter([]), 0);
+});
+
+t.test('pods that are refused again and again make one event', async (t) => {
+  const cluster = await clusterWith(t, ['replicaset-controller']);
+  cluster.server.intercept = ({ verb, ref, body }) => {
+    if (verb === 'create' && ref.resource === 'pods') throw new Error(`"${(body as Pod).metadata.name}" is forbidden`);
+  };
+  await cluster.client.resource(replicaSets).create(webReplicaSet(1));
+  await cluster.clock.advance(5000);
+  t.same(await eventsOf(cluster, 'FailedCreate'), ['ReplicaSet web: Error creating: "web-" is forbidden']);
 });
 
 t.test('a new Deployment costs four writes besides its pods, and its first pods are reported at once', async (t) => {

@@ -11,6 +11,7 @@ import {
   nodes,
   persistentVolumeClaims,
   pods,
+  serviceCidrs,
   services,
   validatingAdmissionPolicies,
 } from '@flotilla/api';
@@ -101,6 +102,27 @@ const nodeIpam: Subject = {
     const ranges = present.flatMap(({ spec }) => spec.podCIDR ?? []);
     const wanted = Math.min(4, present.length);
     return differences({ given: ranges.length, different: new Set(ranges).size }, { given: wanted, different: wanted });
+  },
+};
+
+const createRange = (environment: Environment, dice: number): Promise<void> =>
+  create(environment, serviceCidrs, { metadata: { name: `r${dice % 3}` }, spec: { cidrs: [`10.${dice % 3}.0.0/24`] } });
+
+const serviceRanges: Subject = {
+  name: 'a ServiceCIDR is Ready, or goes if it was deleted',
+  controllers: ['service-cidr-controller'],
+  nodes: 0,
+  arrange: (environment) => createRange(environment, 0),
+  edits: {
+    'create a range': createRange,
+    'delete a range': ({ client }, dice) =>
+      ignoringGone(client.resource(serviceCidrs).delete({ name: `r${dice % 3}` })),
+  },
+  async problems(environment) {
+    const unsettled = (await all(environment, serviceCidrs)).filter(
+      ({ metadata, status }) => metadata.deletionTimestamp !== undefined || status?.conditions?.[0]?.status !== 'True',
+    );
+    return differences({ unsettled: namesOf(unsettled) }, { unsettled: [] });
   },
 };
 
@@ -196,6 +218,7 @@ export const housekeepingSubjects: readonly Subject[] = [
   ttlAfterFinished,
   podGc,
   nodeIpam,
+  serviceRanges,
   mirroring,
   ephemeralVolumes,
   policyStatus,

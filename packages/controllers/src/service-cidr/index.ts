@@ -1,0 +1,76 @@
+/**
+ * ServiceCIDR: marks each range Ready, and keeps a deleted one until no IPAddress depends on it. kube-apiserver relies on this;
+ * Flotilla's API server does the same by itself, usually first.
+ */
+import { type ServiceCIDR, ipAddresses, serviceCidrs, timestamp } from '@flotilla/api';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
+import { isInRanges } from '@flotilla/base';
+import type { Caches } from '../caches/caches.ts';
+import type { ControllerDefinition } from '../framework/controller.ts';
+import { release } from '../ownership/finalizer.ts';
+
+const finalizer = 'networking.k8s.io/service-cidr-finalizer';
+/** Time for every API server to stop allocating from a deleted range. */
+const deletionGraceMs = 10_000;
+
+const ready = { type: 'Ready', status: 'True', reason: '', message: 'Kubernetes Service CIDR is ready' };
+const terminating = {
+  type: 'Ready',
+  status: 'False',
+  reason: 'Terminating',
+  message: 'There are still IPAddresses referencing the ServiceCIDR, please remove them or create a new ServiceCIDR',
+};
+
+const isDeleted = ({ metadata }: ServiceCIDR): boolean => metadata.deletionTimestamp !== undefined;
+
+export const serviceCidrController: ControllerDefinition = {
+  name: 'service-cidr-controller',
+  workers: 1,
+  reads: [serviceCidrs, ipAddresses],
+  register(context) {
+    const { caches, client, clock, enqueueOn } = context;
+    const resource = client.resource(serviceCidrs);
+    const deleted = (): readonly string[] => caches.of(serviceCidrs).list().filter(isDeleted).map(keyOf);
+    enqueueOn(serviceCidrs, (range) => [keyOf(range), ...deleted()]);
+    enqueueOn(ipAddresses, deleted);
+
+    const report = async (range: ServiceCIDR, condition: typeof ready, signal: AbortSignal): Promise<void> => {
+      const known = range.status?.conditions ?? [];
+      if (known.some(({ type, status }) => type === 'Ready' && status === condition.status)) return;
+      const others = known.filter(({ type }) => type !== 'Ready');
+      const conditions = [...others, { ...condition, lastTransitionTime: timestamp(clock.wallMs()) }];
+      await unlessNotFound(resource.updateStatus({ ...range, status: { conditions } }, { signal }));
+    };
+
+    return async (key, signal) => {
+      const range = caches.of(serviceCidrs).get(key);
+      if (!range) return undefined;
+      const { finalizers = [], deletionTimestamp } = range.metadata;
+      if (deletionTimestamp === undefined) {
+        const metadata = { ...range.metadata, finalizers: [...finalizers, finalizer] };
+        if (finalizers.includes(finalizer)) await report(range, ready, signal);
+        else await unlessNotFound(resource.update({ ...range, metadata }, { signal }));
+      } else if (isInUse(caches, range)) {
+        await report(range, terminating, signal);
+      } else if (finalizers.includes(finalizer)) {
+        const requeueAfterMs = Date.parse(deletionTimestamp) + deletionGraceMs - clock.wallMs();
+        if (requeueAfterMs > 0) return { requeueAfterMs };
+        await release(context, { type: serviceCidrs, object: range, finalizer }, signal);
+      }
+      return undefined;
+    };
+  },
+};
+
+/** True if an allocated address lies in this range, and in none that stays. */
+function isInUse(caches: Caches, { spec }: ServiceCIDR): boolean {
+  const staying = caches
+    .of(serviceCidrs)
+    .list()
+    .flatMap((other) => (isDeleted(other) ? [] : (other.spec.cidrs ?? [])));
+  return caches
+    .of(ipAddresses)
+    .list()
+    .filter(({ metadata }) => metadata.labels?.['ipaddress.kubernetes.io/managed-by'] === 'ipallocator.k8s.io')
+    .some(({ metadata: { name } }) => isInRanges(name, spec.cidrs ?? []) && !isInRanges(name, staying));
+}
