@@ -174,6 +174,8 @@ export { podSummary } from './pod/pod-summary.ts';
 export type { PodSummary } from './pod/pod-summary.ts';
 export { decodeProtobuf } from './protobuf/decode.ts';
 export { encodeProtobuf, encodeWatchFrame, hasProtobuf } from './protobuf/encode.ts';
+export { objectJson } from './protobuf/go-json.ts';
+export { fromKubeApiserver, isProtobuf } from './storage/kube-apiserver.ts';
 export { protobufMaxFields } from './protobuf/wire-reader.ts';
 export { qosClassOf } from './pod/qos.ts';
 export type { QosClass } from './pod/qos.ts';

@@ -23,9 +23,13 @@ interface Envelope {
   raw: Buffer;
 }
 
-/** @throws WireFormatError for a malformed message, or a type without a protobuf encoding. */
-export function decodeProtobuf(body: Uint8Array): Json {
-  const { apiVersion, kind, raw } = readEnvelope(body);
+/**
+ * @param readAs maps the envelope's API version to one with the same messages. Default: itself.
+ * @throws WireFormatError for a malformed message, or a type without a protobuf encoding.
+ */
+export function decodeProtobuf(body: Uint8Array, readAs?: (apiVersion: string, kind: string) => string): Json {
+  const { apiVersion: written, kind, raw } = readEnvelope(body);
+  const apiVersion = readAs?.(written, kind) ?? written;
   const message = objectMessage(apiVersion, kind);
   if (!message) throw new WireFormatError(`${JSON.stringify(`${apiVersion} ${kind}`)} has no protobuf message`);
   const reader = new WireReader(raw);

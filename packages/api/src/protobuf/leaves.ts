@@ -2,6 +2,7 @@
 import { durationMs, messageOf as textOf } from '@flotilla/base';
 import { parseJson } from '../schema/parse-json.ts';
 import type { ScalarType } from '../schema/schema.ts';
+import { goJson } from './go-json.ts';
 import { WireFormatError, type WireReader, wireTypes } from './wire-reader.ts';
 import type { WireWriter } from './wire-writer.ts';
 
@@ -116,7 +117,7 @@ function readJson(reader: WireReader): unknown {
 function writeJson(writer: WireWriter, value: unknown): void {
   writer.embedded(() => {
     if (value === undefined || value === null) return;
-    writer.text(JSON.stringify(value));
+    writer.text(goJson(value));
     writer.tag(1, bytes);
   });
 }

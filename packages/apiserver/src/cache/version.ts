@@ -2,7 +2,7 @@
  * One version of an object as the cache holds it: its JSON once, as bytes outside the JavaScript heap, and beside them
  * only what selectors look at. Code that needs other fields parses the bytes.
  */
-import type { KubeObject, Resource } from '@flotilla/api';
+import { type KubeObject, type Resource, fromKubeApiserver, isProtobuf, objectJson } from '@flotilla/api';
 import { checkDecrypted } from '../store/decrypted.ts';
 
 export interface Version {
@@ -91,7 +91,7 @@ export interface Draft {
 
 export function draftOf(resource: Resource, key: string, written: KubeObject): Draft {
   const object = withoutRevision(written);
-  const value = Buffer.from(JSON.stringify(object));
+  const value = Buffer.from(objectJson(object));
   const versionAt = (revision: number): Version =>
     needsConversion(resource)
       ? storedVersion(resource, key, value, revision)
@@ -134,7 +134,7 @@ export function translatedVersion(resource: Resource, version: Version, object: 
 }
 
 function contentOf(resource: Resource, object: KubeObject): Omit<Version, 'key' | 'revision'> {
-  return { ...selectedOf(resource, object), bytes: ownBytes(JSON.stringify(object)) };
+  return { ...selectedOf(resource, object), bytes: ownBytes(objectJson(object)) };
 }
 
 function selectedOf(resource: Resource, object: KubeObject): Pick<Version, 'apiVersion' | 'labels' | 'fields'> {
@@ -147,14 +147,31 @@ function selectedOf(resource: Resource, object: KubeObject): Pick<Version, 'apiV
 const openingBrace = 0x7b;
 
 /**
- * Reads a value of the store.
- * @throws SyntaxError or TypeError when it is no JSON object with metadata, OperatingError when it is encrypted.
+ * Reads a value of the store, be it ours or kube-apiserver's.
+ * @throws if it is no object with a name; OperatingError when it is encrypted.
  */
 export function decodeStored(value: Uint8Array): KubeObject {
   if (value[0] !== openingBrace) checkDecrypted(value);
-  const object = JSON.parse(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString()) as KubeObject;
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+  // Go ends its JSON with a line feed.
+  const isForeign = bytes.at(-1) === lineFeed || isProtobuf(bytes);
+  const object = isForeign ? fromKubeApiserver(bytes) : (JSON.parse(bytes.toString()) as KubeObject);
   if (typeof object.metadata.name !== 'string') throw new TypeError('a stored object has no metadata.name');
   return object;
+}
+
+/** Returns undefined if a value can't be decoded. The watch cache reports such values; other readers just skip them. */
+export function ifDecodable<T>(decode: () => T): T | undefined {
+  try {
+    return decode();
+  } catch {
+    return undefined;
+  }
+}
+
+/** The objects among these values. */
+export function decodableObjects(kvs: readonly { readonly value: Uint8Array }[]): readonly KubeObject[] {
+  return kvs.flatMap(({ value }) => ifDecodable(() => decodeStored(value)) ?? []);
 }
 
 /** A value of the store as the server sees it: a custom resource as its definition is now. */

@@ -1,5 +1,5 @@
 /** The encodings of objects that clients may ask for. */
-import { encodeProtobuf, encodeWatchFrame, hasProtobuf } from '@flotilla/api';
+import { encodeProtobuf, encodeWatchFrame, hasProtobuf, objectJson } from '@flotilla/api';
 import { jsonType } from './exchange.ts';
 
 const protobufType = 'application/vnd.kubernetes.protobuf';
@@ -25,7 +25,7 @@ export const json: Format = {
   contentType: jsonType,
   streamType: jsonType,
   has: () => true,
-  encode: (value) => JSON.stringify(value),
+  encode: objectJson,
   frame: (type, object) => Buffer.from(`${JSON.stringify({ type, object })}\n`),
 };
 

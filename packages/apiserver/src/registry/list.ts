@@ -17,7 +17,7 @@ import { codeOf } from '@flotilla/base';
 import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Selects } from '../cache/cache-event.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
-import { type Version, parseVersion, storedVersion } from '../cache/version.ts';
+import { type Version, ifDecodable, parseVersion, storedVersion } from '../cache/version.ts';
 import type { Freshness } from '../cache/freshness.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
 import { servedVersions } from '../cache/served-versions.ts';
@@ -162,9 +162,10 @@ async function storePage(
     });
     if (revision === 0) revision = page.header.revision;
     for (const [index, kv] of page.kvs.entries()) {
-      const version = storedVersion(resource, Buffer.from(kv.key).toString(), kv.value, kv.modRevision);
-      if (selects(version)) versions.push(version);
-      key = `${version.key}\0`;
+      const stored = Buffer.from(kv.key).toString();
+      const version = ifDecodable(() => storedVersion(resource, stored, kv.value, kv.modRevision));
+      if (version && selects(version)) versions.push(version);
+      key = `${stored}\0`;
       const left = page.count - index - 1;
       if (versions.length < wanted || left === 0) continue;
       const token = encodeContinue({ revision, start: key.slice(prefix.length) });

@@ -31,6 +31,16 @@ t.test('a client that takes nothing but protobuf gets its failures in protobuf',
   t.match([code, decodeProtobuf(bytes)], [404, { kind: 'Status', reason: 'NotFound' }]);
 });
 
+t.test('the data of a ControllerRevision keeps the bytes that a Go client gave it', async (t) => {
+  const revisions = '/apis/apps/v1/namespaces/default/controllerrevisions';
+  const data = String.raw`{"command":"a \u0026\u0026 b \u003e c","labels":{"$patch":"x","10":"x","9":"x"}}`;
+  await client.create(revisions, `{"metadata":{"name":"and"},"revision":1,"data":${data}}`);
+  for (const path of [revisions, `${revisions}/and`]) {
+    for (const type of [protobufType, 'application/json'])
+      t.ok((await client.send(path, accept(type))).bytes.includes(data), `${path} as ${type}`);
+  }
+});
+
 t.test('a write whose answer the client would not take is not done', async (t) => {
   const { code } = await client.send(configMaps, { method: 'POST', body: configMap('unseen'), ...accept('text/html') });
   t.equal(code, 406);

@@ -2,18 +2,10 @@
  * Maintains the ServiceCIDRs. The server's own range is the one named `kubernetes`. Each is ready from the start. A
  * finalizer keeps a deleted one until no service has an address that only this range covers.
  */
-import {
-  type IPAddress,
-  type ServiceCIDR,
-  deepEqual,
-  ipAddresses,
-  isReason,
-  serviceCidrs,
-  timestamp,
-} from '@flotilla/api';
+import { type ServiceCIDR, deepEqual, ipAddresses, isReason, serviceCidrs, timestamp } from '@flotilla/api';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
 import { prefixRange } from '@flotilla/etcd-client';
-import { decodeStored } from '../../cache/version.ts';
+import { decodableObjects } from '../../cache/version.ts';
 import type { StoreWatch } from '../../cache/store-watch.ts';
 import { creationOf, patchOf } from '../own-writes.ts';
 import type { AddressRange } from './address-range.ts';
@@ -97,7 +89,7 @@ export async function keepRanges(options: KeepRangesOptions): Promise<void> {
 async function settleRanges(options: KeepRangesOptions): Promise<boolean> {
   const { registry, client, context, clock } = options;
   const { kvs } = await client.kv.range(prefixRange(serviceCidrs.resource.storagePrefix), { signal: context.signal });
-  const all = kvs.map(({ value }) => decodeStored(value) as ServiceCIDR);
+  const all = decodableObjects(kvs) as readonly ServiceCIDR[];
   const living = all.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   let isWaiting = false;
   for (const one of all) {
@@ -132,8 +124,8 @@ async function isUsed(
   const ending = usableRanges(spec.cidrs);
   const staying = living.flatMap((one) => usableRanges(one.spec.cidrs));
   const { kvs } = await client.kv.range(prefixRange(ipAddresses.resource.storagePrefix), { signal: context.signal });
-  return kvs
-    .map(({ value }) => (decodeStored(value) as IPAddress).metadata.name)
+  return decodableObjects(kvs)
+    .map(({ metadata }) => metadata.name)
     .some((address) => isServed(address, ending) && !isServed(address, staying));
 }
 

@@ -1,7 +1,7 @@
 /** The ranges of services' addresses, as the ServiceCIDRs in the store say. */
 import { type ServiceCIDR, serviceCidrs } from '@flotilla/api';
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
-import { decodeStored } from '../../cache/version.ts';
+import { decodeStored, ifDecodable } from '../../cache/version.ts';
 import type { Guard } from '../../store/guard.ts';
 import { type AddressRange, parseAddressRange } from './address-range.ts';
 
@@ -17,7 +17,9 @@ export interface ServiceRange extends AddressRange {
 export async function serviceRanges(client: EtcdClient, signal: AbortSignal): Promise<readonly ServiceRange[]> {
   const { kvs } = await client.kv.range(prefixRange(serviceCidrs.resource.storagePrefix), { signal });
   return kvs.flatMap(({ key, value, modRevision }) => {
-    const { metadata, spec } = decodeStored(value) as ServiceCIDR;
+    const found = ifDecodable(() => decodeStored(value) as ServiceCIDR);
+    if (!found) return [];
+    const { metadata, spec } = found;
     const guard: Guard = {
       compares: [{ key: Buffer.from(key).toString(), target: 'modRevision', result: 'equal', operand: modRevision }],
       probes: [],

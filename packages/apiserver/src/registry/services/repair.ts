@@ -2,10 +2,10 @@
  * Compares the allocated addresses and ports with the services: an IPAddress or a port without its service is freed, and a missing one is
  * allocated again. Both happen only if the service has not changed meanwhile, so several servers may do it at once.
  */
-import { type IPAddress, type Service, ipAddresses, services } from '@flotilla/api';
+import { type KubeObject, type Service, ipAddresses, services } from '@flotilla/api';
 import { type Clock, type Randomness, ipFamilyOf } from '@flotilla/base';
 import { type Compare, type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/etcd-client';
-import { decodeStored, encodeStored } from '../../cache/version.ts';
+import { decodableObjects, decodeStored, encodeStored, ifDecodable } from '../../cache/version.ts';
 import { patchOf } from '../own-writes.ts';
 import type { Registry } from '../registry.ts';
 import type { WriteContext } from '../request.ts';
@@ -33,7 +33,7 @@ interface StoredService {
 export async function moveServicesIntoRanges({ registry, client, context }: RepairOptions): Promise<void> {
   const ranges = await serviceRanges(client, context.signal);
   if (ranges.length === 0) return;
-  for (const { service } of await storedServices(client, context.signal)) {
+  for (const { service } of (await storedServices(client, context.signal)).decoded) {
     const isMisplaced = (address: string): boolean =>
       ranges.some(({ family }) => family === ipFamilyOf(address)) && !isServed(address, ranges);
     if (!addressesOf(service).some(isMisplaced)) continue;
@@ -54,14 +54,17 @@ export async function repairAllocations(options: RepairOptions): Promise<void> {
   );
   const present = new Map(found.flatMap(({ kvs }) => kvs).map((one) => [Buffer.from(one.key).toString(), one]));
   const wanted = new Map<string, () => Promise<void>>();
-  for (const stored of await storedServices(client, signal)) {
+  const { decoded, isComplete } = await storedServices(client, signal);
+  for (const stored of decoded) {
     for (const [key, value] of allocationsOf(stored.service, addressPrefix, options)) {
       wanted.set(key, () => takeAgain(options, { stored, key, value: value() }));
     }
   }
   for (const [key, again] of wanted) if (!present.has(key)) await again();
+  // An undecodable Service may own any allocation.
+  if (!isComplete) return;
   for (const [key, one] of present) {
-    const isOurs = !key.startsWith(addressPrefix) || isFromServer(decodeStored(one.value) as IPAddress);
+    const isOurs = !key.startsWith(addressPrefix) || decodableObjects([one]).some(isFromServer);
     if (!wanted.has(key) && isOurs) await free(options, one);
   }
 }
@@ -85,7 +88,7 @@ function allocationsOf(
 }
 
 /** Whether the server has made an IPAddress. Users may reserve addresses with their own IPAddresses. */
-function isFromServer({ metadata }: IPAddress): boolean {
+function isFromServer({ metadata }: KubeObject): boolean {
   return metadata.labels?.[managedByLabel] === managedByServer;
 }
 
@@ -118,11 +121,14 @@ async function transact(client: EtcdClient, { compare, operation }: Step, signal
   await client.kv.txn({ compare, success: [operation], failure: [] }, { signal });
 }
 
-async function storedServices(client: EtcdClient, signal: AbortSignal): Promise<readonly StoredService[]> {
+async function storedServices(
+  client: EtcdClient,
+  signal: AbortSignal,
+): Promise<{ readonly decoded: readonly StoredService[]; readonly isComplete: boolean }> {
   const { kvs } = await client.kv.range(prefixRange(services.resource.storagePrefix), { signal });
-  return kvs.map(({ key, value, modRevision }) => ({
-    key: Buffer.from(key).toString(),
-    revision: modRevision,
-    service: decodeStored(value) as Service,
-  }));
+  const decoded = kvs.flatMap(({ key, value, modRevision: revision }) => {
+    const service = ifDecodable(() => decodeStored(value) as Service);
+    return service ? [{ key: Buffer.from(key).toString(), revision, service }] : [];
+  });
+  return { decoded, isComplete: decoded.length === kvs.length };
 }

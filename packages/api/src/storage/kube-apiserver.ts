@@ -1,0 +1,45 @@
+/**
+ * Reads the values that kube-apiserver stores in etcd: built-in kinds in protobuf or JSON, some of them in a beta version that is no
+ * longer served. Flotilla writes JSON of a served version, which kube-apiserver reads too.
+ */
+import { isRecord } from '@flotilla/base';
+import { builtinKinds } from '../kinds/index.ts';
+import type { KubeObject } from '../object.ts';
+import { decodeProtobuf, magic } from '../protobuf/decode.ts';
+import { definitionFromV1beta1 } from './definition-v1beta1.ts';
+
+/** Storage versions whose kinds have the fields and field numbers of `v1`. */
+const likeV1: ReadonlySet<string> = new Set([
+  'admissionregistration.k8s.io/v1beta1',
+  'apiregistration.k8s.io/v1beta1',
+  'flowcontrol.apiserver.k8s.io/v1beta3',
+  'resource.k8s.io/v1beta2',
+  'storage.k8s.io/v1beta1',
+]);
+
+/** Not the Ingress of that version, which has other fields. */
+const networkingLikeV1: ReadonlySet<string> = new Set(['IPAddress', 'ServiceCIDR']);
+
+function servedVersion(apiVersion: string, kind: string): string {
+  const isLikeV1 = apiVersion === 'networking.k8s.io/v1beta1' ? networkingLikeV1.has(kind) : likeV1.has(apiVersion);
+  return isLikeV1 ? apiVersion.replace(/beta\d$/u, '') : apiVersion;
+}
+
+export function isProtobuf(value: Uint8Array): boolean {
+  return magic.equals(value.subarray(0, magic.length));
+}
+
+/**
+ * Returns the object as Flotilla would have stored it. Custom resources are returned as they are.
+ * @throws if the value is malformed, or of a version that can't be converted.
+ */
+export function fromKubeApiserver(value: Buffer): KubeObject {
+  const parsed: unknown = isProtobuf(value) ? decodeProtobuf(value, servedVersion) : JSON.parse(value.toString());
+  if (!isRecord(parsed)) throw new TypeError('a stored value is not an object');
+  const json = parsed['apiVersion'] === 'apiextensions.k8s.io/v1beta1' ? definitionFromV1beta1(parsed) : parsed;
+  const name = String(json['kind']);
+  const type = { apiVersion: servedVersion(String(json['apiVersion']), name), kind: name };
+  const kind = builtinKinds.byType(type);
+  if (!kind) return json as unknown as KubeObject;
+  return kind.resource.defaults(kind.toStored(kind.codec.decode({ ...json, ...type }).object));
+}

@@ -1,0 +1,53 @@
+/** An etcd that kube-apiserver has written. The recorded values and answers are those of Kubernetes 1.34.3. */
+import { readFileSync } from 'node:fs';
+import { createEtcdClient } from '@flotilla/etcd-client';
+import t from 'tap';
+import { startCluster } from '../support/cluster.ts';
+import { configMap, configMaps } from '../support/objects.ts';
+
+interface Recorded {
+  readonly key: string;
+  /** Base64. */
+  readonly value: string;
+  readonly path: string;
+  readonly answer: object;
+}
+
+const recorded = readFileSync(new URL('../../test/registry/kube-apiserver-values.jsonl', import.meta.url), 'utf8')
+  .trim()
+  .split('\n')
+  .map((line) => JSON.parse(line) as Recorded);
+
+const cluster = await startCluster({ serviceClusterIpRange: '10.96.0.0/12' });
+const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
+t.teardown(async () => {
+  store.close();
+  await cluster.stop();
+});
+for (const { key, value } of recorded) await store.kv.put({ key, value: Buffer.from(value, 'base64') });
+for (const key of ['services/specs/default/bad', 'servicecidrs/bad', 'ipaddresses/bad', 'configmaps/default/b-bad'])
+  await store.kv.put({ key: `/registry/${key}`, value: 'k8s\0\n\u007f' });
+const client = cluster.client(cluster.admin, await cluster.another());
+
+t.test('protobuf and beta versions are served as kube-apiserver serves them, and can be written', async (t) => {
+  for (const { path, answer } of recorded) {
+    const { json } = await client.get(path);
+    const { resourceVersion: _, ...metadata } = json.metadata;
+    t.same({ ...json, metadata }, answer, path);
+    t.equal((await client.patch(path, { metadata: { labels: { moved: 'yes' } } })).code, 200);
+  }
+});
+
+t.test('an undecodable value is reported, and hides no other', async (t) => {
+  for (const name of ['a', 'b', 'c']) await client.create(configMaps, configMap(name));
+  const first = await client.get(`${configMaps}?limit=1`);
+  t.match(first.headers['warning'], /1 of the configmaps are left out/u);
+  const rest = await client.get(`${configMaps}?continue=${first.json.metadata.continue}`);
+  t.same(
+    rest.json.items.map(({ metadata }) => metadata.name),
+    ['b', 'c'],
+  );
+  t.equal((await client.get(`${configMaps}/b-bad`)).code, 500);
+  const service = { metadata: { name: 'new' }, spec: { ports: [{ port: 80 }] } };
+  t.equal((await client.create('/api/v1/namespaces/default/services', service)).code, 201);
+});
