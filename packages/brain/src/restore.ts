@@ -2,7 +2,7 @@
  * Disaster recovery, on members that are not running.
  *
  * `restoreMember` makes the data directory of a new cluster's member from a snapshot file, as `etcdctl snapshot save` or the Snapshot call
- * wrote it. Every member of the new cluster is made from the same file, with the flags that it will be started with.
+ * got it from a member or from etcd. Every member of the new cluster is made from the same file, with the flags that it will be started with.
  */
 import { createWriteStream } from 'node:fs';
 import { pipeline } from 'node:stream/promises';

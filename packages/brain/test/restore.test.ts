@@ -1,8 +1,13 @@
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import fs from 'node:fs/promises';
 import path from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import t from 'tap';
 import { silentLogger } from '@flotilla/base';
 import { brainSettings, restoreMember, saveSurvivor, snapshotStatus } from '@flotilla/brain';
+import { hasEtcd, startEtcd } from '@flotilla/store/test/support/etcd';
 import { type etcdserverpb, toId, toSafeInteger } from '@flotilla/wire';
 import { type TestClient, connect, planCluster, startAll } from './support/cluster.ts';
 import { openWatch } from './support/watch-client.ts';
@@ -71,6 +76,63 @@ t.test('a snapshot of one member becomes a new cluster of three', async (t) => {
   await Promise.all(again.map((brain) => brain.close()));
   for (const one of [old, plan]) await one.clean();
 });
+
+t.test(
+  'a cluster moves in from etcd by a snapshot, and back by make-mirror',
+  { skip: !hasEtcd && 'no etcd' },
+  async (t) => {
+    const etcd = await startEtcd();
+    const old = connect(etcd.target);
+    const plan = await planCluster(1);
+    const { ID } = await old.lease.LeaseGrant({ TTL: 600 });
+    const puts = Array.from({ length: 100 }, (_, i) => ({ key: bytes(`k${i}`), value: Buffer.alloc(i * 100, i) }));
+    await old.kv.Txn({ success: puts.map((put) => ({ request_put: put })) });
+    for (const put of puts.slice(0, 5)) await old.kv.Put({ ...put, lease: ID });
+    await old.kv.DeleteRange({ key: bytes('k5'), range_end: bytes('k6') });
+    await old.kv.Compact({ revision: 4 });
+    const etcdctl = (...words: string[]) => promisify(execFile)('etcdctl', [`--endpoints=${etcd.target}`, ...words]);
+    await etcdctl('role', 'add', 'reader');
+    const file = path.join(plan.directory, 'etcd.db');
+    await etcdctl('snapshot', 'save', file);
+
+    t.equal((await snapshotStatus(file)).revision, 8);
+    for (const { options } of plan.members) await restoreMember(brainSettings(options), { file, logger: silentLogger });
+    const brains = await startAll(plan);
+    const [endpoint = ''] = plan.endpoints;
+    const client = connect(endpoint);
+    t.teardown(async () => {
+      for (const one of [old, client]) one.close();
+      await Promise.all([etcd.stop(), ...brains.map((brain) => brain.close())]);
+      await plan.clean();
+    });
+    for (const revision of [0, 4, 7]) {
+      const request = { ...everything, revision };
+      t.strictSame(
+        plain(await client.kv.Range(request)),
+        plain(await old.kv.Range(request)),
+        `at revision ${revision}`,
+      );
+    }
+    await t.rejects(client.kv.Range({ ...everything, revision: 3 }), { message: /compacted/ });
+    t.match((await promisify(execFile)('etcdctl', [`--endpoints=${endpoint}`, 'role', 'list'])).stdout, 'reader');
+    t.equal(toSafeInteger((await client.lease.LeaseTimeToLive({ ID })).grantedTTL), 600);
+    await client.lease.LeaseRevoke({ ID });
+    const left = await client.kv.Range(everything);
+    t.same([toSafeInteger(left.header?.revision), left.kvs.length], [9, 100 - 11 - 5]);
+
+    await old.kv.DeleteRange(everything);
+    const mirror = spawn('etcdctl', [`--endpoints=${endpoint}`, 'make-mirror', '--prefix=k', etcd.target], {
+      stdio: 'ignore',
+    });
+    const ended = once(mirror, 'exit');
+    const contents = ({ kvs }: etcdserverpb.RangeResponse) => kvs.map(({ key, value }) => [key, value].join(' '));
+    while (mirror.exitCode === null && (await old.kv.Range(everything)).kvs.length < left.kvs.length)
+      await setTimeout(50);
+    mirror.kill();
+    await ended;
+    t.strictSame(contents(await old.kv.Range(everything)), contents(left));
+  },
+);
 
 t.test('a file that is no whole snapshot is refused, and so is a directory in use', async (t) => {
   const plan = await planCluster(1);

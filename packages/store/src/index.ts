@@ -1,6 +1,7 @@
 /** The replicated state machine and its persistence. */
 export type { Alarm } from './alarms.ts';
 export { costAtMost, costOf } from './requests/quota.ts';
+export { convertEtcdSnapshot } from './persistence/etcd-snapshot.ts';
 export { type RestoredState, restoreState } from './persistence/restore-state.ts';
 export type { StoredHash } from './persistence/stored-hash.ts';
 export { type AnsweredType, encodeAnswer } from './answer-encoding.ts';

@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { open, stat } from 'node:fs/promises';
 import { OperatingError, messageOf } from '@flotilla/base';
-import { type OpenedState, type SnapshotSummary, summarizeSnapshot } from '@flotilla/store';
+import { type OpenedState, type SnapshotSummary, convertEtcdSnapshot, summarizeSnapshot } from '@flotilla/store';
 
 const hashBytes = 32;
 const sectorBytes = 512;
@@ -55,8 +55,17 @@ export async function snapshotStatus(file: string): Promise<SnapshotFileStatus> 
   return { ...(await summarizeSnapshot(snapshotContent(file, sizeBytes))), sizeBytes };
 }
 
-/** The state in a file that was checked. */
-export function snapshotContent(file: string, contentBytes: number): AsyncIterable<Uint8Array> {
+/** The state in a file that was checked. A snapshot of etcd is converted. */
+export async function* snapshotContent(file: string, contentBytes: number): AsyncGenerator<Uint8Array, void> {
+  const handle = await open(file);
+  try {
+    yield* (await convertEtcdSnapshot(handle)) ?? hashedBytes(file, contentBytes);
+  } finally {
+    await handle.close();
+  }
+}
+
+function hashedBytes(file: string, contentBytes: number): AsyncIterable<Uint8Array> {
   return createReadStream(file, { end: contentBytes - 1 });
 }
 
@@ -66,7 +75,7 @@ export async function checkSnapshotFile(file: string): Promise<number> {
   const contentBytes = size - hashBytes;
   if (contentBytes <= 0 || contentBytes % sectorBytes !== 0) throw damaged(file, 'its size is invalid for a snapshot');
   const hash = createHash('sha256');
-  for await (const chunk of snapshotContent(file, contentBytes)) hash.update(chunk);
+  for await (const chunk of hashedBytes(file, contentBytes)) hash.update(chunk);
   const expected: Buffer[] = [];
   for await (const chunk of createReadStream(file, { start: contentBytes })) expected.push(chunk as Buffer);
   if (!hash.digest().equals(Buffer.concat(expected))) throw damaged(file, 'checksum mismatch');

@@ -14,8 +14,8 @@ import { type KeyVersion, encodeInto, encodedLength } from './key-value.ts';
 import { RecordCursor, compareRevisions, lengthUpTo, recordHeaderBytes, writeRecordHeader } from './page.ts';
 import type { Revision } from './superseded.ts';
 
-const pageRecordsMax = 64;
-const pageBytesMax = 16 * 1024;
+export const pageRecordsMax = 64;
+export const pageBytesMax = 16 * 1024;
 const defaultCacheBytes = 32 * 1024 * 1024;
 /**
  * The bytes that deleting a page counts as. Without this, a batch of thousands of deletions would block the event loop.

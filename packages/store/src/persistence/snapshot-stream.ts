@@ -26,7 +26,7 @@ export function snapshotBytes({ rowCount, rowBytes }: Head): number {
 }
 
 export async function* streamSnapshot(
-  snapshot: StateSnapshot,
+  snapshot: Pick<StateSnapshot, 'rows'>,
   { head, clusterId }: { readonly head: Head; readonly clusterId: bigint },
 ): AsyncGenerator<Uint8Array, void> {
   const prelude = Buffer.alloc(preludeBytes);
