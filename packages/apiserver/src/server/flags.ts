@@ -5,6 +5,7 @@ import { readAuditPolicy } from '../audit/policy.ts';
 import { accessOptionTable, accessOptions } from './access-flags.ts';
 import { readEgress } from '../egress/configuration.ts';
 import { flagFiles } from '../config/files.ts';
+import { defaultAddressTypes } from '../subresources/kubelet-access.ts';
 import type { ApiServerOptions } from './options.ts';
 
 export const apiServerOptionTable = {
@@ -93,7 +94,18 @@ export const apiServerOptionTable = {
   'kubelet-certificate-authority': {
     kind: 'string',
     placeholder: 'FILE',
-    help: "CA bundle that verifies the kubelets' certificates",
+    help: "CA bundle that verifies the kubelets' certificates; without it they are not verified",
+  },
+  'kubelet-preferred-address-types': {
+    kind: 'list',
+    default: defaultAddressTypes,
+    placeholder: 'TYPE,…',
+    help: "Types of a node's addresses at which to reach its kubelet, in the order of preference",
+  },
+  'allow-privileged': {
+    kind: 'boolean',
+    default: true,
+    help: 'Allow privileged containers. Only true is supported: Pod Security forbids them',
   },
   'proxy-client-cert-file': {
     kind: 'string',
@@ -189,6 +201,8 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
     if (flags[name] === undefined) problems.push(`--${name} is required: the API server speaks TLS only`);
     return (await read(name)) ?? '';
   };
+  if (!flags['allow-privileged'])
+    problems.push('--allow-privileged=false is not supported: enforce the Pod Security level baseline instead');
   const address = flags['advertise-address'];
   const egressFile = flags['egress-selector-config-file'];
   const encryptionFile = flags['encryption-provider-config'];
@@ -219,6 +233,7 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
       key: await read('kubelet-client-key'),
       ca: await read('kubelet-certificate-authority'),
     },
+    kubeletAddressTypes: flags['kubelet-preferred-address-types'],
     proxyCertificate: { cert: await read('proxy-client-cert-file'), key: await read('proxy-client-key-file') },
     ...(address !== undefined && { advertised: { address, port: flags['advertise-port'] ?? flags['secure-port'] } }),
     ...(egressFile !== undefined && { dialCluster: await readEgress(egressFile) }),

@@ -33,6 +33,8 @@ export interface ApiServerOptions extends AccessOptions {
   readonly tlsCert: string;
   readonly tlsKey: string;
   readonly kubeletTls?: KubeletTls;
+  /** The types of a node's addresses at which its kubelet is reached, best first. Default: InternalIP, Hostname, InternalDNS, ExternalIP. */
+  readonly kubeletAddressTypes?: readonly string[];
   /** The front proxy client certificate for calls to aggregated API servers. */
   readonly proxyCertificate?: ProxyCertificate;
   /** Dials addresses in the cluster network. Default: a direct TCP connection. */

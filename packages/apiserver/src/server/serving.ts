@@ -124,7 +124,7 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
   const { registry, dial, clock, randomness, logger } = core;
   const { authenticator, authorizer, accounts, nodeKeys } = core.access;
   const tls = { ...options.kubeletTls, checkServerIdentity: nodeKeys?.checkKubelet };
-  const kubelets = createKubeletAccess(registry, { tls, dial });
+  const kubelets = createKubeletAccess(registry, { tls, dial, addressTypes: options.kubeletAddressTypes });
   const onLoopback = isLoopbackAddress(options.serviceClusterIpRange?.split('/')[0] ?? '0.0.0.0');
   const proxies = createProxies(registry, { kubelets, dial, proxiedAddress: proxiedAddress({ onLoopback }) });
   const { audiences } = authenticator;

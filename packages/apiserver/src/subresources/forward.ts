@@ -61,9 +61,7 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
   const answered = answerOf(call);
   if (isUpgrade) call.end();
   else pipeline(Readable.from(request), call).catch((error: Error) => call.destroy(error));
-  const { response, connection } = await answered.catch((error: unknown) => {
-    throw serviceUnavailable(`error trying to reach service: ${messageOf(error)}`);
-  });
+  const { response, connection } = await answered;
   const { statusCode = 502 } = response;
   const mayNotLeadAway = isUpgrade || (rejectsRedirects && response.headers.location !== undefined);
   if (mayNotLeadAway && statusCode >= 300 && statusCode < 400) {
@@ -78,6 +76,15 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
   return { code: 101, headers: { ...passedOn(response.headers), ...upgraded }, chunks: chunks(connection) };
 }
 
+/** Asks another server to change the protocol. Returns undefined if it refuses. @throws ApiError ServiceUnavailable */
+export async function upgradedConnection({ scheme, headers, ...options }: Destination): Promise<Duplex | undefined> {
+  const send = scheme === 'https' ? httpsRequest : httpRequest;
+  const call = send({ ...options, method: 'POST', headers: { ...headers, connection: 'Upgrade' } });
+  const { response, connection } = await answerOf(call.end());
+  if (!connection) response.destroy();
+  return connection;
+}
+
 interface Answered {
   readonly response: IncomingMessage;
   /** The connection to the other server, when that server changes the protocol. */
@@ -86,7 +93,7 @@ interface Answered {
 
 function answerOf(call: ClientRequest): Promise<Answered> {
   return new Promise((resolve, reject) => {
-    call.once('error', reject);
+    call.once('error', (error) => reject(serviceUnavailable(`error trying to reach service: ${messageOf(error)}`)));
     call.once('response', (response) => resolve({ response }));
     call.once('upgrade', (response, connection, head) => {
       if (head.length > 0) connection.unshift(head);
@@ -105,7 +112,7 @@ function passedOn(headers: IncomingHttpHeaders, isBelieved?: Destination['isBeli
   );
 }
 
-async function* chunks(stream: Readable): AsyncGenerator<readonly Buffer[], void> {
+export async function* chunks(stream: Readable): AsyncGenerator<readonly Buffer[], void> {
   try {
     for await (const chunk of stream as AsyncIterable<Buffer>) yield [chunk];
   } catch (error) {

@@ -12,7 +12,7 @@ export interface KubeletTls {
   /** PEM: the API server's client certificate and key for kubelets. */
   readonly cert: string | undefined;
   readonly key: string | undefined;
-  /** PEM: the CA bundle that verifies the kubelets' serving certificates. */
+  /** PEM: the CA bundle that verifies the kubelets' serving certificates. Without one they are not verified, as in Kubernetes. */
   readonly ca: string | undefined;
 }
 
@@ -39,14 +39,22 @@ export interface KubeletAddress {
   readonly port: number;
 }
 
+export interface KubeletAccessOptions {
+  readonly tls: AgentTls;
+  readonly dial: ClusterDial;
+  /** The types of a node's addresses, in the order of preference. */
+  readonly addressTypes?: readonly string[] | undefined;
+}
+
+export const defaultAddressTypes = ['InternalIP', 'Hostname', 'InternalDNS', 'ExternalIP'];
 const defaultKubeletPort = 10_250;
 
 export function createKubeletAccess(
   registry: Registry,
-  { tls, dial }: { readonly tls: AgentTls; readonly dial: ClusterDial },
+  { tls, dial, addressTypes = defaultAddressTypes }: KubeletAccessOptions,
 ): KubeletAccess {
   // Kubelets do not resume TLS sessions, and offering one costs more than a millisecond.
-  const agent = secureAgent({ ...tls, maxCachedSessions: 0 }, dial);
+  const agent = secureAgent({ ...tls, rejectUnauthorized: tls.ca !== undefined, maxCachedSessions: 0 }, dial);
   let isClosed = false;
   return {
     agent,
@@ -54,7 +62,10 @@ export function createKubeletAccess(
       const kind = registry.kinds.current.byResource({ group: '', version: 'v1', resource: 'nodes' });
       if (!kind) throw notFound({ group: '', resource: 'nodes' }, name);
       const addressAt = async (resourceVersion: string): Promise<KubeletAddress> =>
-        listeningAt((await registry.get({ kind, namespace: '', name }, '', resourceVersion, context)) as Node);
+        listeningAt(
+          (await registry.get({ kind, namespace: '', name }, '', resourceVersion, context)) as Node,
+          addressTypes,
+        );
       // Served from the cache, which may lack a new node.
       return addressAt('0').catch(() => addressAt(''));
     },
@@ -83,9 +94,8 @@ export function createKubeletAccess(
   };
 }
 
-function listeningAt({ metadata, status }: Node): KubeletAddress {
+function listeningAt({ metadata, status }: Node, preferred: readonly string[]): KubeletAddress {
   const addresses = status?.addresses ?? [];
-  const preferred = ['InternalIP', 'Hostname', 'InternalDNS', 'ExternalIP'];
   const address = preferred.flatMap((type) => addresses.find((known) => known.type === type) ?? [])[0];
   if (!address) throw internalError(`no preferred addresses found; known addresses: [] of node ${metadata.name}`);
   return { host: address.address, port: status?.daemonEndpoints?.kubeletEndpoint?.Port ?? defaultKubeletPort };

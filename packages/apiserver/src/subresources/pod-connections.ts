@@ -5,7 +5,7 @@ import { isTakenOver } from '../http/upgrade.ts';
 import type { Registry } from '../registry/registry.ts';
 import { admittedConnection } from './admitted-connection.ts';
 import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
-import { forward } from './forward.ts';
+import { type Destination, forward } from './forward.ts';
 import { type KubeletAccess, containerOf } from './kubelet-access.ts';
 
 /** The parameter name of each stream: the client's, and the kubelet's. */
@@ -29,7 +29,7 @@ export function podConnectionHandlers(registry: Registry, kubelets: KubeletAcces
     if (nodeName === '') throw badRequest(`pod ${target.name} does not have a host assigned`);
     if (!isTakenOver(exchange.request)) throw badRequest('Upgrade request required');
     const address = await kubelets.addressOf(nodeName, exchange);
-    const answer = await forward(exchange, { scheme: 'https', ...address, agent: kubelets.agent, path });
+    const answer = await connect(exchange, { scheme: 'https', ...address, agent: kubelets.agent, path });
     // An upgraded connection cannot be reused, and commands often come one after another, so prepare a new one.
     if (answer.code === 101) exchange.request.socket.once('close', () => kubelets.prepare(address));
     return answer;
@@ -55,11 +55,23 @@ export function podConnectionHandlers(registry: Registry, kubelets: KubeletAcces
           open(
             target,
             exchange,
-            (pod) => `/portForward/${podPath(pod)}?${ports.map((port) => `ports=${port}`).join('&')}`,
+            (pod) => `/portForward/${podPath(pod)}${ports.length > 0 ? `?port=${ports.join(',')}` : ''}`,
           ),
       }),
   };
   return { 'pods/exec': inContainer('exec'), 'pods/attach': inContainer('attach'), 'pods/portforward': portForward };
+}
+
+/** Flotilla's kubelet speaks every protocol of clients. For another one, WebSockets may need translation. */
+async function connect(exchange: Exchange, kubelet: Destination): Promise<StreamAnswer> {
+  const answer = await forward(exchange, kubelet);
+  if (answer.code === 101 || exchange.request.headers['sec-websocket-protocol'] === undefined) return answer;
+  const { translateToSpdy } = await import('./spdy-translation.ts');
+  const translated = await translateToSpdy(exchange, kubelet);
+  if (!translated) return answer;
+  // Reading the refusal frees its connection.
+  for await (const _ of answer.chunks);
+  return translated;
 }
 
 function commandOptions(action: 'exec' | 'attach', query: URLSearchParams): CommandOptions {

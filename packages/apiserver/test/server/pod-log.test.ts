@@ -1,9 +1,13 @@
 import { createServer } from 'node:https';
 import { once } from 'node:events';
-import type { ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { text as textOf } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
+import { spdySession } from '@flotilla/cri';
 import t from 'tap';
+import { WebSocket, createWebSocketStream } from 'ws';
 import { createAuthority } from '../support/certificates.ts';
 import { startCluster } from '../support/cluster.ts';
 import { createKubectl, hasKubectl } from '../support/kubectl.ts';
@@ -104,4 +108,71 @@ t.test('a kubelet with a certificate of another authority is not believed', asyn
   const strict = await cluster.another({ kubeletTls: { ...apiServerIdentity, ca } });
   const { code, json } = await cluster.client(cluster.admin, strict).get(`${pods}/logged/log`);
   t.match({ code, json }, { code: 503, json: { reason: 'ServiceUnavailable' } });
+});
+
+t.test('without a CA any kubelet is believed, at an address of the preferred type', async (t) => {
+  const kubeletTls = { ...apiServerIdentity, ca: undefined };
+  const trusting = cluster.client(cluster.admin, await cluster.another({ kubeletTls }));
+  t.equal((await trusting.get(`${pods}/logged/log`)).text, 'one\ntwo\n');
+  const choosy = cluster.client(cluster.admin, await cluster.another({ kubeletAddressTypes: ['ExternalIP'] }));
+  t.match((await choosy.get(`${pods}/logged/log`)).json.message, /no preferred addresses found/u);
+});
+
+/** Streams as Kubernetes' kubelet has them: the newer protocols over SPDY only. Commands and ports echo their input. */
+async function serveStreams(request: IncomingMessage, socket: Duplex): Promise<void> {
+  asked.push(request.url ?? '');
+  if (request.headers.upgrade !== 'SPDY/3.1')
+    return void socket.end('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n');
+  socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n\r\n');
+  const streams = new Map<string | undefined, Duplex>();
+  for await (const stream of spdySession(socket).streams) {
+    const type = stream.headers.get('streamtype');
+    streams.set(type, stream);
+    if (type === 'data') stream.pipe(stream);
+    if (type === 'stdout')
+      streams
+        .get('stdin')
+        ?.pipe(stream)
+        .on('finish', () => streams.get('error')?.end('{"status":"Success"}'));
+  }
+}
+kubelet.on('upgrade', (request, socket) => void serveStreams(request, socket));
+
+function connect(path: string, protocols: string | string[], headers = {}): WebSocket {
+  const tls = { ca: cluster.authority.ca, ...cluster.admin, headers };
+  return new WebSocket(`wss://${cluster.server.address}${pods}/logged/${path}`, protocols, tls);
+}
+
+t.test('exec over v5.channel.k8s.io is translated to SPDY', async (t) => {
+  const socket = connect('exec?command=cat&stdin=true&stdout=true', 'v5.channel.k8s.io');
+  const received = new Map<number | undefined, string>();
+  socket.on('message', (data: Buffer) =>
+    received.set(data[0], (received.get(data[0]) ?? '') + data.toString('utf8', 1)),
+  );
+  await once(socket, 'open');
+  const input = 'x'.repeat(300_000);
+  socket.send(Buffer.from(`\0${input}`));
+  socket.send(Buffer.of(255, 0));
+  await once(socket, 'close');
+  t.same([received.get(1)?.length, received.get(3)], [input.length, '{"status":"Success"}']);
+});
+
+t.test('SPDY in a WebSocket is tunneled to the kubelet', async (t) => {
+  const protocol = 'SPDY/3.1+portforward.k8s.io';
+  // The library refuses the slash in this name, so the protocol is negotiated past it.
+  const socket = connect('portforward', [], { 'sec-websocket-protocol': protocol });
+  socket.on('upgrade', ({ headers }) => {
+    t.equal(headers['sec-websocket-protocol'], protocol);
+    delete headers['sec-websocket-protocol'];
+  });
+  await once(socket, 'open');
+  const session = spdySession(createWebSocketStream(socket));
+  const data = await session.open(new Map([['streamtype', 'data']]));
+  t.equal(await textOf(data.end('ping')), 'ping');
+  socket.terminate();
+});
+
+t.test('other protocols are left to the kubelet, which gets the ports as `port`', async (t) => {
+  await t.rejects(once(connect('portforward?ports=80,81', 'v4.channel.k8s.io'), 'open'), { message: /403/u });
+  t.equal(asked.at(-1), '/portForward/default/logged?port=80,81');
 });

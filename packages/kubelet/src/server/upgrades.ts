@@ -75,9 +75,9 @@ async function commandChannels(
 async function forwardPorts(upgrade: Upgrade, query: URLSearchParams, dial: DialPort): Promise<void> {
   if (asksForSpdy(upgrade)) return forwardOverSpdy(acceptSpdy(upgrade, [forwardProtocol]), dial);
   const ports = wantedPorts(query);
-  const socket = await acceptWebSocket(upgrade, [tunnelProtocol, ...commandProtocols]);
-  if (socket.protocol === tunnelProtocol) return forwardOverSpdy(spdySession(createWebSocketStream(socket)), dial);
-  forwardOverChannels(socket, ports, dial);
+  if (headerWords(upgrade.request.headers['sec-websocket-protocol']).includes(tunnelProtocol))
+    return forwardOverSpdy(spdySession(createWebSocketStream(await acceptTunnel(upgrade))), dial);
+  forwardOverChannels(await acceptWebSocket(upgrade, commandProtocols), ports, dial);
 }
 
 async function dialOf({ runtime, streaming }: StreamingOptions, { namespace, pod }: PodTarget): Promise<DialPort> {
@@ -108,13 +108,24 @@ function acceptSpdy({ request, socket, head }: Upgrade, protocols: readonly stri
   return spdySession(socket);
 }
 
-function acceptWebSocket({ request, socket, head }: Upgrade, protocols: readonly string[]): Promise<WebSocket> {
+/** The library would refuse the slash in this protocol's name, so it is negotiated here. */
+function acceptTunnel(upgrade: Upgrade): Promise<WebSocket> {
+  delete upgrade.request.headers['sec-websocket-protocol'];
+  return acceptWebSocket(upgrade, [], [`Sec-WebSocket-Protocol: ${tunnelProtocol}`]);
+}
+
+function acceptWebSocket(
+  { request, socket, head }: Upgrade,
+  protocols: readonly string[],
+  moreHeaders: readonly string[] = [],
+): Promise<WebSocket> {
   const server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
     maxPayload: messageMaxBytes,
     handleProtocols: (offered) => protocols.find((protocol) => offered.has(protocol)) ?? false,
   });
+  server.on('headers', (headers) => headers.push(...moreHeaders));
   return new Promise((resolve) => {
     server.handleUpgrade(request, socket, head, (accepted) =>
       resolve(accepted.on('error', () => accepted.terminate())),
@@ -140,8 +151,8 @@ const portsMax = 128;
 
 /** @throws HttpProblem */
 function wantedPorts(query: URLSearchParams): readonly number[] {
-  const ports = query.getAll('ports').flatMap((list) => list.split(',').map(Number));
+  const ports = query.getAll('port').flatMap((list) => list.split(',').map(Number));
   if (ports.length <= portsMax && ports.every((port) => Number.isInteger(port) && port > 0 && port <= 65_535))
     return ports;
-  throw new HttpProblem(400, `"ports" takes at most ${portsMax} numbers from 1 to 65535`);
+  throw new HttpProblem(400, `"port" takes at most ${portsMax} numbers from 1 to 65535`);
 }

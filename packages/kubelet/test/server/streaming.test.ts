@@ -168,9 +168,21 @@ t.test('a client that misbehaves in a pod harms nobody else', async (t) => {
     return { socket, streams };
   };
 
+  await t.test("kubectl's tunnel protocol is accepted, though its name is no HTTP token", async (t) => {
+    const protocol = 'SPDY/3.1+portforward.k8s.io';
+    const headers = { 'sec-websocket-protocol': protocol };
+    const socket = new WebSocket(urlOf('/portForward/default/idle'), { ...identity, headers });
+    socket.on('upgrade', (response) => {
+      t.equal(response.headers['sec-websocket-protocol'], protocol);
+      delete response.headers['sec-websocket-protocol'];
+    });
+    await once(socket, 'open');
+    socket.terminate();
+  });
+
   await t.test('a port that is none is refused', async (t) => {
     for (const ports of ['70000', '0', '80,'.repeat(128) + '80']) {
-      const socket = new WebSocket(urlOf(`/portForward/default/idle?ports=${ports}`), ['v4.channel.k8s.io'], identity);
+      const socket = new WebSocket(urlOf(`/portForward/default/idle?port=${ports}`), ['v4.channel.k8s.io'], identity);
       await t.rejects(once(socket, 'open'), { message: /400/ });
     }
   });
