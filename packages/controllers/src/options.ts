@@ -1,6 +1,6 @@
 /** The options of `flotilla controllers`: flags, environment, help and defaults in one table. */
-import { parseAddressRange } from '@flotilla/api';
-import { OperatingError, type OptionTable, durationProblem, logLevels, parseIpv4Range } from '@flotilla/base';
+import { type AddressRange, parseAddressRange } from '@flotilla/api';
+import { OperatingError, type OptionTable, durationProblem, parseIpv4Range } from '@flotilla/base';
 import type { ClusterCidr } from './framework/settings.ts';
 
 export const defaults = {
@@ -11,19 +11,8 @@ export const defaults = {
   certificateLifeMs: 365 * 24 * 60 * 60 * 1000,
 } as const;
 
-/** Returns a check that refuses any value other than these words. */
-function oneOf(names: readonly string[]): (value: string) => string | undefined {
-  return (value) => (names.includes(value) ? undefined : `"${value}" is not one of ${names.join(', ')}`);
-}
-
 export const controllersOptions = {
   kubeconfig: { kind: 'string', help: 'Path to the kubeconfig file', placeholder: 'FILE' },
-  transport: {
-    kind: 'string',
-    help: 'API server protocol: grpc, or rest for API servers without flotilla.v1',
-    default: 'grpc',
-    check: oneOf(['grpc', 'rest']),
-  },
   identity: {
     kind: 'string',
     help: 'Identity in leader election. Default: host name and process id',
@@ -34,6 +23,11 @@ export const controllersOptions = {
     help: 'Controllers to run: * for all, NAME to enable one, -NAME to disable one',
     default: ['*'],
     placeholder: 'NAME,…',
+  },
+  'leader-elect': {
+    kind: 'boolean',
+    default: true,
+    help: 'Run the controllers only while elected; false is safe for a single replica only',
   },
   'leader-elect-ttl-seconds': {
     kind: 'integer',
@@ -82,6 +76,28 @@ export const controllersOptions = {
     help: 'Pod CIDRs, one per IP family, from which each node is allocated a subnet; if unset, node CIDRs are not allocated',
     default: [],
     placeholder: 'CIDR,…',
+  },
+  'allocate-node-cidrs': { kind: 'boolean', default: true, help: 'Allocate node CIDRs from --cluster-cidr' },
+  'service-cluster-ip-range': {
+    kind: 'list',
+    default: [],
+    placeholder: 'CIDR,…',
+    help: 'Service CIDRs, which --cluster-cidr must not overlap',
+  },
+  'cluster-name': {
+    kind: 'string',
+    placeholder: 'NAME',
+    help: 'Name of the cluster; no built-in cloud provider uses it',
+  },
+  'requestheader-client-ca-file': {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: "Has no effect: the secure port accepts no front proxy's users. kubeadm passes it",
+  },
+  'use-service-account-credentials': {
+    kind: 'boolean',
+    default: false,
+    help: "Only logs a warning: all controllers act as the kubeconfig's user, because their writes share one fence",
   },
   'node-cidr-mask-size-ipv4': {
     kind: 'integer',
@@ -142,7 +158,6 @@ export const controllersOptions = {
     placeholder: 'DURATION',
     check: durationProblem,
   },
-  'log-level': { kind: 'string', help: `One of ${logLevels.join(', ')}`, default: 'info', check: oneOf(logLevels) },
 } as const satisfies OptionTable;
 
 /** A range is split into at most 2^16 parts, as in Kubernetes. More is probably a mistake in the flags. */
@@ -153,8 +168,12 @@ interface PrefixLengths {
   readonly ipv6: number;
 }
 
-/** Validates `--cluster-cidr` against the node CIDR mask sizes. @throws OperatingError `INVALID_OPTIONS` */
-export function clusterCidrsOf(cidrs: readonly string[], ofNodes: PrefixLengths): readonly ClusterCidr[] {
+/** Validates `--cluster-cidr` against the node CIDR mask sizes and the Service CIDRs. @throws OperatingError `INVALID_OPTIONS` */
+export function clusterCidrsOf(
+  cidrs: readonly string[],
+  ofNodes: PrefixLengths,
+  serviceCidrs: readonly string[] = [],
+): readonly ClusterCidr[] {
   const families = new Set<number>();
   return cidrs.map((cidr) => {
     const reject = (why: string): OperatingError => new OperatingError('INVALID_OPTIONS', `--cluster-cidr: ${why}`);
@@ -163,6 +182,8 @@ export function clusterCidrsOf(cidrs: readonly string[], ofNodes: PrefixLengths)
     if (families.has(range.family))
       throw reject(`${cidr} is a second IPv${range.family} CIDR; only one per family is allowed`);
     families.add(range.family);
+    const overlapping = serviceCidrs.find((other) => overlaps(range, parseAddressRange(other)));
+    if (overlapping !== undefined) throw reject(`${cidr} overlaps the Service CIDR ${overlapping}`);
     const [nodePrefixLength, flag] =
       range.family === 4 ? [ofNodes.ipv4, 'node-cidr-mask-size-ipv4'] : [ofNodes.ipv6, 'node-cidr-mask-size-ipv6'];
     const partBits = nodePrefixLength - range.prefixLength;
@@ -172,4 +193,8 @@ export function clusterCidrsOf(cidrs: readonly string[], ofNodes: PrefixLengths)
     }
     return { cidr, nodePrefixLength };
   });
+}
+
+function overlaps(a: AddressRange, b: AddressRange | undefined): boolean {
+  return a.family === b?.family && a.bits.startsWith(b.bits.slice(0, Math.min(a.prefixLength, b.prefixLength)));
 }

@@ -30,6 +30,8 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
   /** The controllers to run, in the syntax of `--controllers`. Default: `['*']`. */
   readonly controllers?: readonly string[];
   readonly leaderElection?: {
+    /** False: the controllers run at once, and their writes carry no fence. Default: true. */
+    readonly isEnabled?: boolean;
     readonly ttlSeconds?: number;
     /** The election's name, and that of its Lease in kube-system. Default: `kube-controller-manager`. */
     readonly name?: string;
@@ -53,7 +55,7 @@ export interface RunningControllers extends Running {
 export async function startControllers(options: ControllersOptions): Promise<RunningControllers> {
   const { client, identity, leaderElection = {}, logger = silentLogger } = options;
   const { clock = systemClock, randomness = systemRandomness, metrics = new Metrics() } = options;
-  const { ttlSeconds = defaults.leaseTtlSeconds, name = 'kube-controller-manager' } = leaderElection;
+  const { isEnabled = true, ttlSeconds = defaults.leaseTtlSeconds, name = 'kube-controller-manager' } = leaderElection;
   const settings: ControllerSettings = {
     nodeMonitorGraceSeconds: options.nodeMonitorGraceSeconds ?? defaults.nodeMonitorGraceSeconds,
     podEvictionSeconds: options.podEvictionSeconds ?? defaults.podEvictionSeconds,
@@ -98,7 +100,8 @@ export async function startControllers(options: ControllersOptions): Promise<Run
   group.run('the caches', () => caching.stopped);
   group.run('the controllers', async (signal) => {
     try {
-      await elector.run(signal);
+      if (isEnabled) await elector.run(signal);
+      else await runTerm(controllers, context, { client, fence: undefined, electedRevision: 0, signal });
     } finally {
       // The standby waits for the end of the term, so the term ends before dozens of watches are cancelled.
       await caching.close();
@@ -106,7 +109,7 @@ export async function startControllers(options: ControllersOptions): Promise<Run
   });
   return {
     get isLeader() {
-      return elector.isLeader;
+      return !isEnabled || elector.isLeader;
     },
     health: () => health.all(),
     readiness: () => readinessOf(health.all()),

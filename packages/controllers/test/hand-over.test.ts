@@ -27,6 +27,15 @@ t.test('a manager that stops gives the lead away before it cancels its watches',
   t.same([...leadersAtCancel], [undefined]);
 });
 
+t.test('without leader election the controllers run, and nobody campaigns', async (t) => {
+  const cluster = await startCluster({ nodes: 0 });
+  t.teardown(() => cluster.close());
+  await cluster.client.resource(deployments).create(webDeployment());
+  await cluster.startControllers({ leaderElection: { isEnabled: false } });
+  await cluster.clock.advance(100);
+  t.same([(await cluster.pods()).length, cluster.server.elections.leader('kube-controller-manager')], [3, undefined]);
+});
+
 t.test('a resource that cannot be read delays only the controllers that read everything', async (t) => {
   const cluster = await startCluster({ nodes: 0 });
   t.teardown(() => cluster.close());

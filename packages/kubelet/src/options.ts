@@ -6,6 +6,29 @@ const routeModes = ['auto', 'direct', 'vxlan', 'none'];
 const runtimeNames = ['process', 'sandbox', 'containerd'];
 
 export const kubeletOptions = {
+  config: {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: 'KubeletConfiguration; flags override it. With it the defaults are --address 0.0.0.0, --healthz-port 10248 and --runtime containerd',
+  },
+  'healthz-port': {
+    kind: 'integer',
+    default: 0,
+    min: 0,
+    max: 65_535,
+    help: 'Port of /healthz over HTTP; 0 disables it',
+  },
+  'healthz-bind-address': {
+    kind: 'string',
+    default: '127.0.0.1',
+    placeholder: 'IP',
+    help: 'Address of --healthz-port',
+  },
+  'pod-infra-container-image': {
+    kind: 'string',
+    placeholder: 'IMAGE',
+    help: 'Has no effect: the runtime chooses the sandbox image. kubeadm passes it',
+  },
   'hostname-override': { kind: 'string', help: 'Name of the node. Default: the hostname', placeholder: 'NAME' },
   kubeconfig: {
     kind: 'string',

@@ -17,6 +17,11 @@ export const schedulerOptionTable = {
     placeholder: 'NAME',
     help: 'Identity in leader election. Default: host name and process id',
   },
+  'leader-elect': {
+    kind: 'boolean',
+    default: true,
+    help: 'Schedule only while elected, unless --config turns that off; false is safe for a single replica only',
+  },
   'leader-elect-lease-duration': {
     kind: 'integer',
     placeholder: 'SECONDS',

@@ -103,7 +103,8 @@ export interface ApiClientTls {
 }
 
 export interface ApiClientOptions {
-  readonly transport: 'grpc' | 'rest';
+  /** `auto` is gRPC, and REST if the server turns out to be kube-apiserver. */
+  readonly transport: 'auto' | 'grpc' | 'rest';
   /**
    * The gRPC implementation of the `grpc` transport: `@grpc/grpc-js`, or Flotilla's own, which loads faster and uses
    * less CPU. Default: `grpc-js`.
@@ -140,7 +141,8 @@ export function createRenewableClient(options: ApiClientOptions): RenewableClien
     client: retryingClient(transport, options),
     renew({ cert, key }) {
       const tls = options.tls && { ...options.tls, cert, key };
-      transport.replace(transportOf({ ...options, tls, token: undefined }));
+      const protocol = transport.protocol() === 'rest' ? 'rest' : options.transport;
+      transport.replace(transportOf({ ...options, transport: protocol, tls, token: undefined }));
     },
   };
 }
@@ -164,10 +166,11 @@ function transportOf(options: ApiClientOptions): Transport {
   const openRest = (): Transport =>
     restTransport({ server, tls: checkedTls, token, userAgent: fieldManager ?? 'flotilla', timeoutMs });
   switch (transport) {
+    case 'auto':
     case 'grpc': {
       const target = url.port === '' ? `${url.hostname}:${secure ? 443 : 80}` : url.host;
       const grpc = grpcTransport({ target, engine, tls: checkedTls && channelTls(checkedTls), token, timeoutMs });
-      return aggregatedTransport(grpc, openRest);
+      return aggregatedTransport(grpc, openRest, { fallsBack: transport === 'auto' });
     }
     case 'rest':
       return openRest();
@@ -221,9 +224,10 @@ function resourceClient<T extends KubeObject>(
   });
   const write = (options: ChangeOptions = {}): WriteOptions => ({ ...writing, ...options, fence: writing.fence });
   // kube-apiserver sends some empty lists as null. It speaks only REST, so gRPC calls are spared the walk.
-  const model = transport.name === 'rest' ? type.model : undefined;
+  const { model } = type;
+  const hasNulls = (): boolean => transport.protocol() === 'rest';
   const as = (value: unknown): T => {
-    if (model) fillNullLists(model, value);
+    if (model && hasNulls()) fillNullLists(model, value);
     // The server validates what it stores, so a response for kind T is a T if it has metadata.
     return asObject(value) as T;
   };
@@ -233,12 +237,12 @@ function resourceClient<T extends KubeObject>(
     get: async (name, options = {}) => as(await transport.get(at(name), options)),
     async list({ namespace, ...options } = {}) {
       const { keep = asItIs } = options;
-      const filling = model ? { ...options, keep: (object: KubeObject) => keep(as(object)) } : options;
+      const filling = { ...options, keep: (object: KubeObject) => keep(hasNulls() ? as(object) : object) };
       return (await transport.list(collection(namespace), filling)) as ObjectList<T>;
     },
     watch({ namespace, ...options } = {}) {
       const events = transport.watch(collection(namespace), options);
-      return model ? eventsAs(events, as) : (events as AsyncIterable<WatchEvent<T>>);
+      return hasNulls() ? eventsAs(events, as) : (events as AsyncIterable<WatchEvent<T>>);
     },
     create: async (object, options) =>
       as(await transport.create(collection(object.metadata.namespace), object, write(options))),

@@ -129,7 +129,7 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
     });
 
   return {
-    name: 'grpc',
+    protocol: () => 'grpc',
     discover: () =>
       Promise.resolve([
         groupDiscoveryList(builtinKinds.kinds, 'core'),

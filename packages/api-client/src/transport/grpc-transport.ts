@@ -70,7 +70,7 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
   };
 
   return {
-    name: 'grpc',
+    protocol: () => 'grpc',
     elections: grpcElections(channel, calls),
     async discover(options) {
       const { documents } = await calls.unary(options, true, (rpc) => resources.Discover({}, rpc));
@@ -197,7 +197,8 @@ function errorOf(target: string, error: unknown): Error {
   if (!isRpcError(error)) return error instanceof Error ? error : new Error(String(error));
   const status = error.trailers[statusTrailer];
   if (status !== undefined) return apiErrorOf(500, parseJson(status), error);
-  switch (error.status) {
+  // To kube-apiserver a gRPC method is an unknown path, which only administrators may ask for.
+  switch (/HTTP status (code )?403$/u.test(error.message) ? StatusCode.UNIMPLEMENTED : error.status) {
     case StatusCode.UNIMPLEMENTED:
       return new OperatingError(
         apiUnimplemented,

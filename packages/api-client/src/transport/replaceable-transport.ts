@@ -33,7 +33,7 @@ export function replaceableTransport(first: Transport): ReplaceableTransport {
   };
 
   return {
-    name: first.name,
+    protocol: () => current.transport.protocol(),
     discover: (options) => call((transport) => transport.discover(options)),
     get: (ref, options) => call((transport) => transport.get(ref, options)),
     list: (ref, options) => call((transport) => transport.list(ref, options)),

@@ -56,7 +56,7 @@ export function restTransport(options: RestTransportOptions): Transport {
   };
 
   return {
-    name: 'rest',
+    protocol: () => 'rest',
     discover({ signal }) {
       const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
       const ask = (path: string): Promise<unknown> => call({ method: 'GET', path, headers: { accept }, signal });

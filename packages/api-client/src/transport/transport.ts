@@ -100,7 +100,8 @@ export interface WatchEvent<T extends KubeObject = KubeObject> {
 }
 
 export interface Transport {
-  readonly name: 'grpc' | 'rest';
+  /** May change from `grpc` to `rest` with the first response. */
+  protocol(): 'grpc' | 'rest';
   /** `flotilla.v1` Lease and Election; absent where the protocol has none. */
   readonly elections?: ElectionService;
   /** The aggregated discovery documents of the core group and of the named groups. */

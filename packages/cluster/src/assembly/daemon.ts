@@ -4,7 +4,7 @@
  */
 import { OperatingError, type Running, createLogger, isRecord, messageOf, sleep, systemClock } from '@flotilla/base';
 import { saveCodeCache } from '../code-cache.ts';
-import { type ComponentInput, type Daemon, type Started, daemonOptions } from '../components/component.ts';
+import { type ComponentInput, type Daemon, type Started, startDaemon } from '../components/component.ts';
 import { tellSupervisor } from '../manager/supervised-process.ts';
 import { catalog } from '../plan/catalog.ts';
 
@@ -31,7 +31,7 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
   const stopRequested = untilStopRequested();
   let running: Started & Running;
   try {
-    const starting = daemon.start(daemonOptions(daemon, inputOf(argv), process.env), {
+    const starting = startDaemon(daemon, inputOf(argv), {
       env: process.env,
       clock: systemClock,
       logger: (level = 'info') => createLogger({ component: name, level }),

@@ -1,6 +1,6 @@
 /** Flags and client lifecycle for the daemons that are clients of an API server. */
 import { hostname } from 'node:os';
-import { type ApiClient, type RenewableClient, createApiClient, createRenewableClient } from '@flotilla/api-client';
+import { type ApiClient, type ApiClientOptions, type RenewableClient, createApiClient, createRenewableClient } from '@flotilla/api-client';
 import { clientMetrics } from '@flotilla/api-client/monitoring';
 import { OperatingError, type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
@@ -10,11 +10,11 @@ import { type StartedDaemon, logLevelOption } from './component.ts';
 export const clientFlags = {
   'api-transport': {
     kind: 'string',
-    default: 'grpc',
+    default: 'auto',
     placeholder: 'NAME',
-    help: "API server protocol: grpc, or rest for Kubernetes' own kube-apiserver",
+    help: 'API server protocol: grpc, rest, or auto (grpc, but rest with kube-apiserver)',
     check: (value: string) =>
-      value === 'grpc' || value === 'rest' ? undefined : `"${value}" is neither grpc nor rest`,
+      transportNamed(value) === value ? undefined : `"${value}" is not one of auto, grpc, rest`,
   },
   'log-level': logLevelOption,
 } as const satisfies OptionTable;
@@ -86,8 +86,8 @@ export function requiredKubeconfig(kubeconfig: string | undefined): string {
 }
 
 /** Narrows a validated `--api-transport`. */
-export function transportNamed(flag: string): 'grpc' | 'rest' {
-  return flag === 'rest' ? 'rest' : 'grpc';
+export function transportNamed(flag: string): ApiClientOptions['transport'] {
+  return flag === 'grpc' || flag === 'rest' ? flag : 'auto';
 }
 
 /** Closes the client after the daemon, or when the daemon fails to start. */

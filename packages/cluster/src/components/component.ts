@@ -30,6 +30,8 @@ export interface Daemon<Table extends OptionTable = OptionTable> {
   readonly envPrefix?: string;
   /** @throws OperatingError whose message says what to do */
   start(options: OptionValues<Table>, context: ComponentContext): Promise<StartedDaemon>;
+  /** Returns the flags that a config file stands for. The command line overrides them. */
+  configFlags?(options: OptionValues<Table>, context: ComponentContext): Promise<readonly string[]>;
   /** Tunes V8. Called once the daemon serves, and only if it has a process of its own. */
   readonly tuneProcess?: () => void;
 }
@@ -150,7 +152,19 @@ export async function startComponent(
 ): Promise<Started> {
   // The catalog has checked the plan's options against the component's type.
   if (!('flags' in component)) return await component.start(input.options as never, context);
-  return await component.start(daemonOptions(component, input, context.env), context);
+  return await startDaemon(component, input, context);
+}
+
+/** @throws OperatingError `INVALID_OPTIONS`, and whatever the daemon throws */
+export async function startDaemon(
+  daemon: Daemon,
+  input: ComponentInput,
+  context: ComponentContext,
+): Promise<StartedDaemon> {
+  const given = daemonOptions(daemon, input, context.env);
+  if (!daemon.configFlags) return await daemon.start(given, context);
+  const argv = [...(await daemon.configFlags(given, context)), ...input.argv];
+  return await daemon.start(daemonOptions(daemon, { ...input, argv }, context.env), context);
 }
 
 /** Combines defaults, planned options and flags. @throws OperatingError `INVALID_OPTIONS` */

@@ -10,11 +10,11 @@ import {
   startControllers,
 } from '@flotilla/controllers';
 import { metricsPorts } from '../spec.ts';
-import { defaultIdentity, grpcEngineFlag, startWithClient } from './api-client.ts';
+import { clientFlags, defaultIdentity, grpcEngineFlag, startWithClient } from './api-client.ts';
 import { type Daemon, logLevelOf } from './component.ts';
 import { monitoringFlags, monitoringOf, readFlag } from './monitoring.ts';
 
-const table = { ...controllersOptions, ...grpcEngineFlag, ...monitoringFlags } as const;
+const table = { ...controllersOptions, ...clientFlags, ...grpcEngineFlag, ...monitoringFlags } as const;
 
 export const controllers: Daemon<typeof table> = {
   flags: table,
@@ -22,7 +22,7 @@ export const controllers: Daemon<typeof table> = {
     const { metrics, serve } = monitoringOf(flags, metricsPorts.controllers);
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
-      transport: flags.transport,
+      transport: flags['api-transport'],
       grpcEngine: flags['grpc-engine'],
       fieldManager: 'kube-controller-manager',
       campaigns: true,
@@ -34,20 +34,26 @@ export const controllers: Daemon<typeof table> = {
     const kubeletServingAuthority = await readAuthority(flags, 'cluster-signing-kubelet-serving');
     const certificateLifeMs = durationMs(flags['cluster-signing-duration']);
     const log = logger(logLevelOf(flags['log-level']));
+    if (flags['use-service-account-credentials'])
+      log.warn("ignoring --use-service-account-credentials: all controllers act as the kubeconfig's user");
     return startWithClient(clientOptions, async (client) => {
       const manager = await startControllers({
         client,
         identity: flags.identity ?? defaultIdentity(),
         controllers: flags.controllers,
-        leaderElection: { ttlSeconds: flags['leader-elect-ttl-seconds'] },
+        leaderElection: { isEnabled: flags['leader-elect'], ttlSeconds: flags['leader-elect-ttl-seconds'] },
         nodeMonitorGraceSeconds: flags['node-monitor-grace-seconds'],
         podEvictionSeconds: flags['pod-eviction-seconds'],
         terminatedPodThreshold: flags['terminated-pod-gc-threshold'],
         cloud: cloudOf(flags),
-        clusterCidrs: clusterCidrsOf(flags['cluster-cidr'], {
-          ipv4: flags['node-cidr-mask-size-ipv4'],
-          ipv6: flags['node-cidr-mask-size-ipv6'],
-        }),
+        clusterCidrs: clusterCidrsOf(
+          flags['allocate-node-cidrs'] ? flags['cluster-cidr'] : [],
+          {
+            ipv4: flags['node-cidr-mask-size-ipv4'],
+            ipv6: flags['node-cidr-mask-size-ipv6'],
+          },
+          flags['service-cluster-ip-range'],
+        ),
         localVolumes: flags['node-volumes'] ? 'nodes' : localVolumesIn(flags['local-volume-directory']),
         rootCa,
         serviceAccountKey,

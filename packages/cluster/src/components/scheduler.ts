@@ -1,5 +1,5 @@
 import type { OptionTable } from '@flotilla/base';
-import { readConfiguration, schedulerOptionTable, startScheduler } from '@flotilla/scheduler';
+import { defaultConfiguration, readConfiguration, schedulerOptionTable, startScheduler } from '@flotilla/scheduler';
 import { podResourceMetrics, schedulerMetrics } from '@flotilla/scheduler/metrics';
 import { metricsPorts } from '../spec.ts';
 import { clientFlags, defaultIdentity, grpcEngineFlag, startWithClient } from './api-client.ts';
@@ -33,7 +33,9 @@ export const scheduler: Daemon<typeof table> = {
         client,
         metrics: metrics && schedulerMetrics(metrics),
         identity: flags.identity ?? defaultIdentity(),
-        configuration,
+        configuration: flags['leader-elect']
+          ? configuration
+          : { ...(configuration ?? defaultConfiguration), election: undefined },
         leaseTtlSeconds: flags['leader-elect-lease-duration'],
         logger: log,
       });

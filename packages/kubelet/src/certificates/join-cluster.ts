@@ -4,7 +4,13 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { createApiClient, kubeconfigOf, loadKubeconfig, type KubeconfigOptions } from '@flotilla/api-client';
+import {
+  type ApiClientOptions,
+  createApiClient,
+  kubeconfigOf,
+  loadKubeconfig,
+  type KubeconfigOptions,
+} from '@flotilla/api-client';
 import { OperatingError, messageOf, systemClock, systemRandomness, type Logger } from '@flotilla/base';
 import { writeJson } from '@flotilla/linux';
 import type { NodeCertificate } from './node-certificate.ts';
@@ -15,7 +21,7 @@ export interface JoinOptions {
   readonly kubeconfig: string;
   /** Undefined: the kubeconfig must be there. */
   readonly bootstrapKubeconfig: string | undefined;
-  readonly transport: 'grpc' | 'rest';
+  readonly transport: ApiClientOptions['transport'];
   /** The certificate to ask for. */
   readonly certificate: NodeCertificate;
   readonly logger: Logger;

@@ -39,6 +39,14 @@ const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTab
 
 export const kubelet: Daemon<typeof table> = {
   flags: table,
+  async configFlags({ config }, { logger }) {
+    if (config === undefined) return [];
+    const { readKubeletConfig } = await import('./kubelet-config-file.ts');
+    const { flags, unsupported } = readKubeletConfig(config);
+    if (unsupported.length > 0)
+      logger().warn('ignoring unsupported fields of --config', { fields: unsupported.join() });
+    return flags;
+  },
   async start(flags, { logger, clock }) {
     const labels = parseLabels(flags['node-labels']);
     const imageGc = imageGcLimits(flags);
@@ -129,7 +137,9 @@ export const kubelet: Daemon<typeof table> = {
         logger: log,
       }).catch((error: unknown) => endAfter(error, [() => runtime.close()]));
       const close = (): Promise<void> => endAll([() => running.close(), () => runtime.close()]);
-      return { stopped: running.stopped, ready: running.registered, close, shutdownMs };
+      const closeHealthz = await openHealthz(flags).catch((error: unknown) => endAfter(error, [close]));
+      const closeAll = (): Promise<void> => close().finally(closeHealthz);
+      return { stopped: running.stopped, ready: running.registered, close: closeAll, shutdownMs };
     });
   },
   tuneProcess: tuneForKubelet,
@@ -153,6 +163,12 @@ function familiesOf(
 }
 
 export type KubeletFlags = OptionValues<typeof table>;
+
+async function openHealthz(flags: KubeletFlags): Promise<(() => void) | undefined> {
+  if (flags['healthz-port'] === 0) return undefined;
+  const { serveHealthz } = await import('./kubelet-healthz.ts');
+  return serveHealthz(flags['healthz-bind-address'], flags['healthz-port']);
+}
 
 function imageServersOf({ kubeconfig, 'image-servers': serversFile }: KubeletFlags): KubeletOptions['imageServers'] {
   if (kubeconfig === undefined || serversFile === undefined) return undefined;

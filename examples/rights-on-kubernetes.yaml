@@ -1,0 +1,67 @@
+# What Flotilla's components need on kube-apiserver, beyond the roles of the components that they replace.
+# The scheduler needs nothing more. See docs/interchange.md.
+
+# All controllers act as one user. That user can already create a token for any ServiceAccount.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'flotilla:controllers' }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cluster-admin }
+subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'system:kube-controller-manager' }]
+---
+# The proxy also enforces NetworkPolicies.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: 'flotilla:kube-proxy' }
+rules:
+  - { verbs: [list, watch], apiGroups: [''], resources: [namespaces, pods] }
+  - { verbs: [list, watch], apiGroups: [networking.k8s.io], resources: [networkpolicies] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'flotilla:kube-proxy' }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:kube-proxy' }
+subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'system:kube-proxy' }]
+---
+# The DNS server.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: 'flotilla:kube-dns' }
+rules:
+  - { verbs: [list, watch], apiGroups: [''], resources: [namespaces, services] }
+  - { verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'flotilla:kube-dns' }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:kube-dns' }
+subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'system:kube-dns' }]
+---
+# A kubelet that routes to other nodes' pods (--pod-routes).
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: 'flotilla:pod-routes' }
+rules:
+  - { verbs: [list, watch], apiGroups: [''], resources: [nodes] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'flotilla:pod-routes' }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:pod-routes' }
+subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: Group, name: 'system:nodes' }]
+---
+# The ingress controller. It serves the IngressClasses whose controller is flotilla.dev/ingress-controller.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: 'flotilla:ingress-controller' }
+rules:
+  - { verbs: [list, watch], apiGroups: [''], resources: [nodes, secrets, services] }
+  - { verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices] }
+  - { verbs: [list, watch], apiGroups: [networking.k8s.io], resources: [ingresses, ingressclasses, servicecidrs] }
+  - { verbs: [update], apiGroups: [networking.k8s.io], resources: [ingresses/status] }
+  - { verbs: [create, patch, update], apiGroups: ['', events.k8s.io], resources: [events] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'flotilla:ingress-controller' }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:ingress-controller' }
+subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'flotilla:ingress-controller' }]

@@ -1,0 +1,103 @@
+/** The kubelet's `--config`: a KubeletConfiguration, as kubeadm writes it, converted to flags. */
+import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { OperatingError, isRecord, messageOf } from '@flotilla/base';
+import type { kubeletOptions } from '@flotilla/kubelet';
+import { parse } from 'yaml';
+
+const flagsOfFields: ReadonlyMap<string, keyof typeof kubeletOptions> = new Map([
+  ['address', 'address'],
+  ['authentication.anonymous.enabled', 'anonymous-auth'],
+  ['authentication.x509.clientCAFile', 'client-ca-file'],
+  ['authorization.mode', 'authorization-mode'],
+  ['clusterDNS', 'cluster-dns'],
+  ['clusterDomain', 'cluster-domain'],
+  ['containerRuntimeEndpoint', 'container-runtime-endpoint'],
+  ['evictionHard', 'eviction-hard'],
+  ['evictionMaxPodGracePeriod', 'eviction-max-pod-grace-period'],
+  ['evictionMinimumReclaim', 'eviction-minimum-reclaim'],
+  ['evictionPressureTransitionPeriod', 'eviction-pressure-transition-period'],
+  ['evictionSoft', 'eviction-soft'],
+  ['evictionSoftGracePeriod', 'eviction-soft-grace-period'],
+  ['healthzBindAddress', 'healthz-bind-address'],
+  ['healthzPort', 'healthz-port'],
+  ['imageGCHighThresholdPercent', 'image-gc-high-threshold'],
+  ['imageGCLowThresholdPercent', 'image-gc-low-threshold'],
+  ['imageMaximumGCAge', 'maximum-image-ttl-duration'],
+  ['imageMinimumGCAge', 'minimum-image-ttl-duration'],
+  ['kubeReserved', 'kube-reserved'],
+  ['maxPods', 'max-pods'],
+  ['nodeLeaseDurationSeconds', 'node-lease-duration-seconds'],
+  ['podCIDR', 'pod-cidr'],
+  ['podPidsLimit', 'pod-max-pids'],
+  ['port', 'port'],
+  ['resolvConf', 'resolv-conf'],
+  ['rotateCertificates', 'rotate-certificates'],
+  ['seccompDefault', 'seccomp-default'],
+  ['serverTLSBootstrap', 'rotate-server-certificates'],
+  ['shutdownGracePeriod', 'shutdown-grace-period'],
+  ['shutdownGracePeriodCriticalPods', 'shutdown-grace-period-critical-pods'],
+  ['staticPodPath', 'pod-manifest-path'],
+  ['systemReserved', 'system-reserved'],
+  ['tlsCertFile', 'tls-cert-file'],
+  ['tlsPrivateKeyFile', 'tls-private-key-file'],
+]);
+
+/** Paths are relative to the file. */
+const pathFields = /(File|Path|resolvConf)$/u;
+
+/** A KubeletConfiguration's defaults, where ours differ. */
+const defaultFlags = ['--address=0.0.0.0', '--healthz-port=10248', '--runtime=containerd'];
+
+export interface KubeletConfig {
+  readonly flags: readonly string[];
+  /** Fields that are set and have no effect here. */
+  readonly unsupported: readonly string[];
+}
+
+/** @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID` */
+export function readKubeletConfig(file: string): KubeletConfig {
+  const flags = [...defaultFlags];
+  const unsupported: string[] = [];
+  const read = (field: string, value: unknown): void => {
+    const flag = flagsOfFields.get(field);
+    // kubeadm writes the zero value of every duration, which stands for the default.
+    if (value === null || value === '0s') return;
+    if (flag !== undefined) {
+      const isPath = pathFields.test(field) && typeof value === 'string' && value !== '';
+      flags.push(`--${flag}=${isPath ? resolve(dirname(file), value) : textOf(field, value)}`);
+    } else if (isRecord(value)) {
+      for (const [key, inner] of Object.entries(value)) read(`${field}.${key}`, inner);
+    } else if (!isImplied(field, value)) unsupported.push(field);
+  };
+  for (const [field, value] of Object.entries(fieldsIn(file))) read(field, value);
+  return { flags, unsupported };
+}
+
+/** True for a zero value, and for what this kubelet does anyway. */
+function isImplied(field: string, value: unknown): boolean {
+  return field === 'authentication.webhook.enabled' ? value === true : value === 0 || value === '0' || value === '';
+}
+
+function textOf(field: string, value: unknown): string {
+  if (!isRecord(value)) return String(value);
+  const separator = field === 'evictionHard' || field === 'evictionSoft' ? '<' : '=';
+  return Object.entries(value)
+    .map((entry) => entry.join(separator))
+    .join(',');
+}
+
+function fieldsIn(file: string): Readonly<Record<string, unknown>> {
+  let config: unknown;
+  try {
+    config = parse(readFileSync(file, 'utf8'));
+  } catch (error) {
+    throw new OperatingError('CONFIG_UNREADABLE', `--config ${file}: ${messageOf(error)}`, { cause: error });
+  }
+  const { apiVersion, kind, ...fields } = isRecord(config) ? config : {};
+  if (apiVersion === 'kubelet.config.k8s.io/v1beta1' && kind === 'KubeletConfiguration') return fields;
+  throw new OperatingError(
+    'CONFIG_INVALID',
+    `--config ${file} is not a KubeletConfiguration of kubelet.config.k8s.io/v1beta1`,
+  );
+}
