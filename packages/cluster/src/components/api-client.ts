@@ -1,6 +1,12 @@
 /** Flags and client lifecycle for the daemons that are clients of an API server. */
 import { hostname } from 'node:os';
-import { type ApiClient, type ApiClientOptions, type RenewableClient, createApiClient, createRenewableClient } from '@flotilla/api-client';
+import {
+  type ApiClient,
+  type ApiClientOptions,
+  type RenewableClient,
+  createApiClient,
+  createRenewableClient,
+} from '@flotilla/api-client';
 import { clientMetrics } from '@flotilla/api-client/monitoring';
 import { OperatingError, type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
