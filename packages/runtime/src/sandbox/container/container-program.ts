@@ -64,7 +64,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
   ];
   // Only the init process of a new PID namespace needs a parent that waits for it.
   const parent = [...(tty ? [] : ['--pid']), 'sh', '-c', awaitFirst, 'sh'];
-  const [file = '', ...prefix] = [
+  const [file, ...prefix] = [
     ...(sharesMounts ? ['sh', '-c', passMachineMounts, 'sh'] : []),
     ...(joinsPids ? ['sh', '-c', openNamespace, sharedPids] : []),
     'nsenter',
