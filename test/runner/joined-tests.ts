@@ -21,6 +21,8 @@ const ownModules: Plugin = {
   name: 'own-modules',
   setup(bundler) {
     bundler.onResolve({ filter: /^[^./]/ }, (imported) => (isJoined(imported) ? undefined : { external: true }));
+    // This module names `import.meta.url` inside of strings, where it must stay.
+    bundler.onResolve({ filter: /\/joined-tests\.js$/ }, () => ({ path: import.meta.url, external: true }));
     bundler.onLoad({ filter: /\/dist(-test)?\/.*\.js$/ }, async ({ path }) => {
       if (path.includes('/node_modules/')) return undefined;
       const text = await readFile(path, 'utf8');
