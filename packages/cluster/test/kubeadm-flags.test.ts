@@ -1,4 +1,4 @@
-/** What kubeadm 1.34 gives the components. */
+/** The flags and configuration that kubeadm 1.34 gives the components. */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';

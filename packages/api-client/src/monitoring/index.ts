@@ -1,4 +1,4 @@
-/** What components need to be monitored as those of Kubernetes are, as `@flotilla/api-client/monitoring`. */
+/** Kubernetes' component metrics and health checks, as `@flotilla/api-client/monitoring`. */
 export { type WorkQueueMetrics, clientMetrics, workQueueMetrics } from './client-metrics.ts';
 export {
   type DelegatedAccess,

@@ -54,7 +54,7 @@ type Period = Pick<NodeMetrics, 'timestamp' | 'window'>;
 /** The usable figures of a kubelet's summary. */
 interface Summary {
   readonly node: (Period & Pick<NodeMetrics, 'usage'>) | undefined;
-  /** By uid. */
+  /** Keyed by uid. */
   readonly pods: ReadonlyMap<string, Period & Pick<PodMetrics, 'containers'>>;
 }
 

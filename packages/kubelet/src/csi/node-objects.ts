@@ -1,4 +1,4 @@
-/** What the API says about a node's drivers: its CSINode, and labels and annotations of the Node. */
+/** A node's drivers in the API: its CSINode, and labels and annotations of the Node. */
 import { type CSINode, type CSINodeDriver, type Node, csiNodes, deepEqual, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 

@@ -56,7 +56,7 @@ export function createPluginRegistry(options: PluginRegistryOptions): PluginRegi
   const { directory, client, clock, logger, currentNode } = options;
   /** The newest comes last. During an upgrade a driver may have two sockets. */
   let plugins: readonly Plugin[] = [];
-  /** What the API was told last. */
+  /** The drivers as last written to the API. */
   let written: unknown;
   let markScanned: () => void = () => undefined;
   const scanned = new Promise<void>((resolve) => {

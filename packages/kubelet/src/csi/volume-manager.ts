@@ -79,7 +79,7 @@ interface ManagerOptions extends CsiOptions {
 class VolumeManager implements CsiVolumes {
   readonly #options: ManagerOptions;
   readonly #exclusively = createKeyedLock();
-  /** By target path. */
+  /** Keyed by target path. */
   readonly #mounted = new Map<string, Mounted>();
   /** The refreshes in progress, by the pod's uid. `next` is a version of the pod that came meanwhile. */
   readonly #refreshes = new Map<string, { readonly abort: AbortController; next: Pod | undefined }>();

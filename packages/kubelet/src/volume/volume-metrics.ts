@@ -45,7 +45,7 @@ export function createVolumeMetrics(metrics: Metrics, clock: Clock): VolumeMetri
     labels: ['volume_plugin', 'operation_name', 'status', 'migrated'],
     buckets: [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 25, 50, 120, 300, 600],
   });
-  /** By pod and volume name. */
+  /** Keyed by pod and volume name. */
   const pods = new Map<string, Map<string, TrackedVolume>>();
   const all = () => [...pods.values()].flatMap((volumes) => [...volumes]);
   metrics.collect(() => [totals(all().map(([, tracked]) => tracked))]);
