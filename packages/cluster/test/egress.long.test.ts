@@ -250,6 +250,9 @@ const needs = (program: string) => ({ skip: !isInstalled(program) && `needs ${pr
 
 async function check(t: Test): Promise<void> {
   execFileSync('ip', ['-batch', '-'], { env, input: machineSetup });
+  // As systemd does.
+  await run('sh', '-ec', 'mount -t tmpfs none /dev/shm; mount --make-rshared /');
+  const mounts = readFileSync('/proc/self/mountinfo', 'utf8');
   const senders = await startServers(t);
   // All providers use the same namespaces, as the owners of kept ones do.
   const cluster = await openNamespaces(t);
@@ -257,8 +260,8 @@ async function check(t: Test): Promise<void> {
 
   await t.test('slirp4netns', needs('slirp4netns'), (t) => testProvider(t, 'slirp4netns', cluster, senders));
   await t.test('the built-in proxy', (t) => testProvider(t, 'built-in', cluster, senders));
-
   await t.test('pasta', needs('pasta'), (t) => testProvider(t, 'pasta', cluster, senders));
+  t.equal(readFileSync('/proc/self/mountinfo', 'utf8'), mounts, "no provider has changed the machine's mounts");
 
   await t.test('the built-in proxy ends silent flows, and the oldest of a pod that has too many', async (t) => {
     const clock = createManualClock();

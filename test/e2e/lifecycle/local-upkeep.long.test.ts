@@ -11,7 +11,7 @@ const config = `
 name: upkeep
 processes: one
 ports: auto
-runtime: ${sized({ small: 'process', full: 'sandbox' })}
+runtime: sandbox
 brain: { members: [{ name: brain-1 }] }
 apiServers: [{ name: apiserver-1 }]
 schedulers: 1
@@ -32,7 +32,9 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await sh(`echo '${pod}' | flotilla apply -f -`);
     await eventually(`${name} runs`, async () => (await sh(`flotilla logs ${name}`)) !== '');
   };
+  const mounts = await sh('cat /proc/self/mountinfo');
   await sh('flotilla up --config upkeep.yaml --detach');
+  t.equal(await sh('cat /proc/self/mountinfo'), mounts, "root's cluster leaves the machine's shared mounts alone");
 
   const asRemovedNode = (): Promise<string> =>
     sh(`curl -sk --cert removed.pem "$(grep -o 'https://[^"]*' $KUBECONFIG)/api/v1/nodes/node-2"`);

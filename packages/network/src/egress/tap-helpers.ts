@@ -20,6 +20,11 @@ const rules = readScript(new URL('./tap-rules.sh', import.meta.url));
 const pastaRules = readScript(new URL('./pasta-rules.sh', import.meta.url));
 /** pasta drops the capabilities that it would need to open another process's namespace, and closes all but 0, 1 and 2. */
 const networkOnStdin = '/proc/self/fd/0';
+/**
+ * The sandbox of slirp4netns 1.2.0 unmounts its old root, having made only `/` private. Run by root where mounts are shared,
+ * as under systemd, it would unmount the machine's /proc, /dev/pts and cgroups too.
+ */
+const ownMounts = ['unshare', '--mount', '--propagation=slave'];
 
 export const startSlirp: Provider = async (context) => {
   const helper = await startHelper(context, 'slirp4netns', [
@@ -81,7 +86,7 @@ async function startHelper(context: ProviderContext, program: string, args: read
   await gateway.run(script, [link.address, link.router, ranges, String(limits.connections), String(limits.udpFlows)]);
   const network = openSync(gateway.network, 'r');
   try {
-    const argv = ['setpriv', '--pdeathsig=KILL', program, ...args];
+    const argv = [...ownMounts, 'setpriv', '--pdeathsig=KILL', program, ...args];
     return startChild(gateway.enterUser, argv, [network, 'pipe', 'pipe']);
   } finally {
     closeSync(network);
