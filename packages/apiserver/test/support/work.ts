@@ -114,12 +114,17 @@ export async function workOf(run: () => unknown): Promise<Work> {
 
 /** The counts that have grown clearly more than the input, which is four times as large for `more` as for `less`. */
 export function grownTooMuch(less: Work, more: Work): ReadonlyMap<string, string> {
+  // V8 may leave out a function that ran only as optimized code. Such a function is compared with the busiest one.
+  const mostRuns = Math.max(0, ...[...less].filter(([key]) => isRuns(key)).map(([, count]) => count));
+  const before = (key: string): number => less.get(key) || (isRuns(key) ? mostRuns : 0);
   return new Map(
     [...more]
-      .filter(([key, count]) => count > noticed(key) && count > 8 * (less.get(key) ?? 0))
+      .filter(([key, count]) => count > noticed(key) && count > 8 * before(key))
       .map(([key, count]) => [key, `${less.get(key) ?? 0} → ${count}`]),
   );
 }
+
+const isRuns = (key: string): boolean => key.startsWith('runs ');
 
 /** Less may grow by chance. Linear work then grows 4 times, sorting a little more, quadratic work 16 times. */
 function noticed(key: string): number {
