@@ -1,12 +1,16 @@
 /**
  * The cost of 110 idle pods on a node of the sandbox runtime: CPU time and memory of the kubelet, and the memory of all our processes on the
- * node. Those are the kubelet, the proxy, the DNS server, and their children: the log process and the containers' waiters.
+ * node: once with the kubelet, the proxy and the DNS server as three processes, and once on a worker of `flotilla join`.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { descendantsOf } from '@flotilla/linux';
-import { type Cluster, runCommand, startCluster } from '#e2e/support/cluster.js';
+import { printedJoinString, startMachine } from '#e2e/machines/machines.js';
+import { kubectlOn, namespace } from '#e2e/machines/web-workload.js';
+import { runCommand, startCluster } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
+import type { Host } from '#hosts/host.js';
+import { type Hosts, hostsMissing, openHosts } from '#hosts/hosts.js';
 import type { Benchmark } from './benchmark.ts';
 import { cpuSecondsOf, memoryOf, pssAloneMiB } from './proc.ts';
 import { Samples } from './samples.ts';
@@ -29,7 +33,7 @@ export const benchmark: Benchmark = {
     await withScope(async (scope) => {
       const shape = { brains: 1, apiServers: 1, schedulers: 1, controllers: 1, kubelets: 1 };
       const cluster = await startCluster(scope, { ...shape, runtime: 'sandbox', monitorGraceSeconds: 40 });
-      await fill(cluster, podCount);
+      await fill(cluster.kubeconfig, podCount);
       say(`${podCount} pods run; idle for ${settleMs / 1000} s`);
       await delay(settleMs);
       const pid = cluster.pidOf('node-1');
@@ -48,12 +52,24 @@ export const benchmark: Benchmark = {
         const memory = { side: 'flotilla', unit: 'MiB' } as const;
         samples.add({ name: `${helpers.length} helper processes: PSS alone`, ...memory }, pssAloneMiB(helpers));
         samples.add(
-          { name: 'all processes of the node: PSS alone', ...memory, goal: nodeMemoryGoal },
+          { name: 'a node of three daemons: PSS alone', ...memory, goal: nodeMemoryGoal },
           pssAloneMiB([...daemons, ...helpers]),
         );
         say(`${cpuPercent.toFixed(1)} % of a core, ${Math.round(rssMiB)} MiB resident`);
       }
     });
+    const missing = hostsMissing();
+    if (missing !== false) say(`the worker is left out: ${missing}`);
+    else {
+      const row = { name: 'a worker: PSS alone', side: 'flotilla', unit: 'MiB', goal: nodeMemoryGoal } as const;
+      await withScope(async (scope) => {
+        const worker = await fullWorker(await openHosts(scope), podCount);
+        for (let run = 0; run < runs; run++) {
+          await delay(settleMs);
+          samples.add(row, pssAloneMiB(worker.pids().filter((pid) => !isPodProgram(pid))));
+        }
+      });
+    }
     return samples.rows();
   },
 };
@@ -62,16 +78,33 @@ function isPodProgram(pid: number): boolean {
   return readFileSync(`/proc/${pid}/comm`, 'utf8') === 'sleep\n';
 }
 
-async function fill({ kubeconfig }: Cluster, podCount: number): Promise<void> {
+function idlePods(replicas: number, nodeName: string): object {
   const labels = { app: 'idle' };
   const containers = [{ name: 'main', image: 'none', imagePullPolicy: 'Never', command: ['sleep', '86399'] }];
-  const template = { metadata: { labels }, spec: { containers, terminationGracePeriodSeconds: 0 } };
-  const spec = { replicas: podCount, selector: { matchLabels: labels }, template };
-  const input = JSON.stringify({ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'idle' }, spec });
+  const template = { metadata: { labels }, spec: { containers, nodeName, terminationGracePeriodSeconds: 0 } };
+  const spec = { replicas, selector: { matchLabels: labels }, template };
+  return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'idle' }, spec };
+}
+
+async function fill(kubeconfig: string, podCount: number): Promise<void> {
+  const input = JSON.stringify(idlePods(podCount, 'node-1'));
   for (const argv of [['create'], ['rollout', 'status']]) {
     const { code, stderr } = await runCommand('kubectl', [...argv, `--kubeconfig=${kubeconfig}`, '-f', '-'], {
       input,
     });
     if (code !== 0) throw new Error(`kubectl ${argv.join(' ')}: ${stderr}`);
   }
+}
+
+/** The worker runs `flotilla resume`, as its systemd unit does. */
+async function fullWorker(hosts: Hosts, podCount: number): Promise<Host> {
+  const [a, w] = await Promise.all([hosts.add('a'), hosts.add('w')]);
+  const joining = startMachine(w, 'join', await printedJoinString(startMachine(a, 'init')));
+  await joining.ready();
+  await joining.daemon.stop();
+  w.start(['flotilla', 'resume']);
+  const kubectl = kubectlOn(a);
+  await kubectl.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } }, idlePods(podCount, 'w'));
+  await kubectl('rollout', 'status', 'deployment/idle');
+  return w;
 }
