@@ -12,6 +12,7 @@ import { createRequire, isBuiltin } from 'node:module';
 import { basename } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { readScript } from '@flotilla/base/child-process';
+import { catalog } from '@flotilla/cluster';
 import { daemons } from '@flotilla/cluster/daemon';
 import { build } from 'esbuild';
 import { writeEntryTypes } from './entry-types.js';
@@ -227,6 +228,17 @@ const processes = daemons.map(({ kind }) => ({
   entryPoints: { [`${kind}-process`]: main },
   plugins: [onlyImports((path) => path.includes('/components/') && basename(path) === `${kind}.js`), ...kept.plugins],
 }));
+/** A host's processes run for months, and V8 keeps the whole source of a script. */
+const hostProcesses = Object.entries({
+  agent: (path) => path.endsWith('/process-group') || isComponentOf('agent', path),
+  'control-plane': (path) => path.endsWith('/process-group') || isComponentOf('control-plane', path),
+  resume: (path) => path === './machine.js' || isComponentOf('supervisor', path),
+}).map(([word, isNeeded]) => ({
+  ...kept,
+  entryPoints: { [`${word}-process`]: main },
+  // The command line also answers a person who types `flotilla agent`.
+  plugins: [onlyImports((path) => path.endsWith('/run-program.js') || isNeeded(path)), ...kept.plugins],
+}));
 const program = { ...kept, entryPoints: { program: main } };
 const clusterScript = {
   ...kept,
@@ -247,9 +259,17 @@ const dashboard = {
   metafile: true,
 };
 const built = await Promise.all(
-  [threads, starters, ...libraries, ...publicFiles, program, ...processes, clusterScript, dashboard].map((one) =>
-    build(one),
-  ),
+  [
+    threads,
+    starters,
+    ...libraries,
+    ...publicFiles,
+    program,
+    ...processes,
+    ...hostProcesses,
+    clusterScript,
+    dashboard,
+  ].map((one) => build(one)),
 );
 const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {
@@ -268,14 +288,23 @@ writeFileSync(
 rmSync(outdir, { recursive: true, force: true });
 renameSync(`${outdir}.new`, outdir);
 
-/** Leaves out the components and commands that the catalog and `main.js` load lazily, except those that `isNeeded`. */
+/** Whether a process of a host may load this module of the catalog. It may, unless the module's entry names another process. */
+function isComponentOf(process, path) {
+  const owners = catalog
+    .filter(({ load }) => String(load).includes(path))
+    .map(({ kind, group, summary }) => group ?? (summary === undefined ? 'supervisor' : kind));
+  return path.includes('/components/') && (owners.length === 0 || owners.includes(process));
+}
+
+/** Leaves out the components and commands that the catalog and the command line load lazily, except those that `isNeeded`. */
 function onlyImports(isNeeded) {
   return {
     name: 'only-imports',
     setup({ onResolve, onLoad }) {
       onResolve({ filter: /./ }, ({ path, kind, importer }) => {
         const isLazy =
-          kind === 'dynamic-import' && /(plan[\\/](catalog|addons)|cli[\\/]dist[\\/]main)[.]js$/.test(importer);
+          kind === 'dynamic-import' &&
+          /(plan[\\/](catalog|addons)|cli[\\/]dist[\\/](main|commands[\\/][\w-]+))[.]js$/.test(importer);
         return isLazy && !isNeeded(path) ? { path, namespace: 'left-out' } : undefined;
       });
       onLoad({ filter: /./, namespace: 'left-out' }, ({ path }) => ({
