@@ -2,6 +2,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import t from 'tap';
 import * as wire from '@flotilla/wire';
 import * as cri from '@flotilla/wire/cri';
+import * as csi from '@flotilla/wire/csi';
 
 const protoRoot = new URL('../../../proto/', import.meta.url);
 
@@ -35,6 +36,7 @@ t.test('the service tables hold exactly the methods of the .proto files', (t) =>
     wire.authService,
     wire.clusterService,
     cri.containerdEventsService,
+    csi.csiNodeService,
     wire.electionService,
     wire.flotillaElectionService,
     wire.flotillaLeaseService,
@@ -44,6 +46,7 @@ t.test('the service tables hold exactly the methods of the .proto files', (t) =>
     wire.leaseService,
     wire.lockService,
     wire.maintenanceService,
+    csi.registrationService,
     wire.resourcesService,
     cri.runtimeService,
     wire.watchService,
