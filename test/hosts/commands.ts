@@ -1,6 +1,7 @@
 /** Commands in the namespaces of a test host, or of the network around the hosts. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type ProgramResult, runProgram, spawn } from '@flotilla/base/child-process';
 import { until } from '../e2e/support/until.ts';
@@ -55,9 +56,17 @@ function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.Proces
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
   }
-  const exited = once(child, 'exit').then(() => child.exitCode);
-  const hasExited = (): boolean => child.exitCode !== null || child.signalCode !== null;
-  const pid = (): number | undefined => (hasExited() ? undefined : childOf(child.pid));
+  let isOver = false;
+  // Node may report the exit one turn before the last output. `close` would wait for the command's orphans too.
+  const exited = once(child, 'exit').then(async () => {
+    await setImmediate();
+    await setImmediate();
+    isOver = true;
+    return child.exitCode;
+  });
+  const hasExited = (): boolean => isOver;
+  const pid = (): number | undefined =>
+    (child.exitCode ?? child.signalCode) === null ? childOf(child.pid) : undefined;
   return {
     output: () => output,
     exited,
