@@ -54,6 +54,13 @@ const compliance: ComplianceOptions = {
 await openInheritableFiles(t);
 runtimeCompliance(compliance);
 
+t.test('the pause image is exempt from garbage collection', withContainerd, async (test) => {
+  const node = await containerd.open();
+  test.teardown(() => node.close());
+  const pause = (await node.images?.listImages({}))?.images.find(({ repo_tags: tags }) => tags.includes(testImage));
+  test.equal(pause?.pinned, true);
+});
+
 /** The kubelet on containerd: its pods end with the test. */
 function openContainerdKubelet(test: Test): Promise<KubeletBench> {
   return openKubelet(test, { openRuntime: () => containerd.open() });

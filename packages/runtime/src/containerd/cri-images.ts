@@ -1,15 +1,19 @@
 /** CRI's ImageService of containerd. */
-import { OperatingError, codeOf, messageOf, remoteAddressesOf, unlessAborted } from '@flotilla/base';
+import { OperatingError, codeOf, isRecord, messageOf, remoteAddressesOf, unlessAborted } from '@flotilla/base';
 import type { ImageService } from '@flotilla/cri';
 import { type RegistrySettings, loopbackRemedy, parseImageName } from '@flotilla/oci';
 import { type CriClient, failed, failure } from './cri-client.ts';
 import { filesystemFromWire, imageFromWire } from './from-wire.ts';
 
-export function createImageService({ images }: CriClient, registries: RegistrySettings): ImageService {
+export function createImageService(client: CriClient, registries: RegistrySettings): ImageService {
+  const { images } = client;
   return {
     async listImages({ filter }) {
       const answer = await failed(images.ListImages(filter ? { filter } : {}), 'IMAGE_LIST_FAILED');
-      return { images: answer.images.map(imageFromWire) };
+      const pause = await failed(sandboxImageId(client), 'IMAGE_LIST_FAILED');
+      return {
+        images: answer.images.map(imageFromWire).map((one) => (one.id === pause ? { ...one, pinned: true } : one)),
+      };
     },
     async imageStatus({ image }) {
       checkName(image.image);
@@ -33,6 +37,15 @@ export function createImageService({ images }: CriClient, registries: RegistrySe
       return { image_filesystems: filesystems.map(filesystemFromWire) };
     },
   };
+}
+
+/** containerd 1.x names its pause image in its configuration, but does not always pin it. Without that image no pod starts. */
+async function sandboxImageId({ runtime, images }: CriClient): Promise<string | undefined> {
+  const { info } = await runtime.Status({ verbose: true });
+  const config: unknown = JSON.parse(info['config'] ?? '{}');
+  const name = isRecord(config) && config['sandboxImage'];
+  if (typeof name !== 'string' || name === '') return undefined;
+  return (await images.ImageStatus({ image: { image: name } })).image?.id ?? undefined;
 }
 
 /** containerd would dial the machine's loopback for any pod. @throws OperatingError `REGISTRY_UNAVAILABLE` */
