@@ -99,9 +99,10 @@ async function replace(plan: Replacement, fleet: Fleet): Promise<void> {
 
   let token = await tokenFor(machine, server);
   if (!(await interrupt(machine.startSetUp('join', token), plan.join, machine))) return;
+  // A server's token is bound to a file in /run, which a join removes when it is complete.
+  const isSpent = plan.join.by === 'power' || (plan.undoesJoin && machine.hasJoined);
   if (plan.undoesJoin && machine.hasRecord) await machine.run(['leave']);
-  // A server's token is bound to a file in /run.
-  if (plan.join.by === 'power' && machine.role === 'server') token = await tokenFor(machine, server);
+  if (isSpent && machine.role === 'server') token = await tokenFor(machine, server);
   await machine.stopSupervisor();
   await machine.setUp('join', token);
 }

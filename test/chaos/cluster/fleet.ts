@@ -1,5 +1,5 @@
 /** Three servers and two workers on test hosts, with the part of systemd and of the administrator played by the test. */
-import { cpSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ApiClient } from '@flotilla/api-client';
 import { assert } from '@flotilla/base';
@@ -44,6 +44,12 @@ export class ChaosMachine {
 
   get hasRecord(): boolean {
     return existsSync(this.host.path(`${stateDirectory}/machine.json`));
+  }
+
+  /** Whether its record says that the set-up is complete. */
+  get hasJoined(): boolean {
+    const record = this.hasRecord ? readFileSync(this.host.path(`${stateDirectory}/machine.json`), 'utf8') : '{}';
+    return (JSON.parse(record) as { isComplete?: boolean }).isComplete === true;
   }
 
   /** Starts `flotilla`, and keeps its output for {@link saveLogs}. */
