@@ -1,0 +1,23 @@
+/** The names and labels of a StackService's objects. */
+import { createHash } from 'node:crypto';
+
+/** On the pods and all other objects of a StackService: its name. */
+export const serviceLabel = 'compose.flotilla.dev/service';
+
+/** Leaves room for the suffixes of Jobs and Services within a DNS label. */
+export const nameMaxLength = 40;
+
+/**
+ * Maps one of Docker's names to a name that every kind of object may have. A name that has to change gets a hash, so that `a_b` and
+ * `a.b` stay apart.
+ */
+export function objectNameOf(name: string): string {
+  if (name.length <= nameMaxLength && /^[a-z]([-a-z0-9]*[a-z0-9])?$/.test(name)) return name;
+  const plain = name.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-');
+  const stem = (/^[a-z]/.test(plain) ? plain : `x${plain}`).slice(0, nameMaxLength - 6).replace(/-$/, '');
+  return `${stem}-${shortHash(name, 5)}`;
+}
+
+export function shortHash(text: string, length: number): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, length);
+}

@@ -1,0 +1,243 @@
+/**
+ * The StackService: one service of a Compose project or a Swarm stack, in Docker's terms. `flotilla compose` and Swarm's API write its
+ * spec, and the Secrets, ConfigMaps and claims that it names. The controller makes everything else, and reports in the status.
+ *
+ * All names of objects mean objects in the StackService's own namespace.
+ */
+import type { KubeObject, StringMap } from '@flotilla/api';
+import type { ResourceType } from '@flotilla/api-client';
+
+export const stackServices: ResourceType<StackService> & { readonly apiVersion: string } = {
+  apiVersion: 'compose.flotilla.dev/v1alpha1',
+  group: 'compose.flotilla.dev',
+  version: 'v1alpha1',
+  kind: 'StackService',
+  plural: 'stackservices',
+  namespaced: true,
+};
+
+/** Its name is one that `objectNameOf` returns. Its workload, its headless Service and its pods' only container have the same name. */
+export interface StackService extends KubeObject {
+  readonly spec: StackServiceSpec;
+  readonly status?: StackServiceStatus | undefined;
+}
+
+export interface StackServiceSpec {
+  /** What each replica runs. A change replaces the replicas. */
+  readonly task: Task;
+  /** Default: `replicated`. `global` is one replica on each node. A job runs until it has completed. */
+  readonly mode?: 'replicated' | 'global' | 'replicated-job' | 'global-job' | undefined;
+  /** Default: 1. For `replicated-job`, the number of completions. */
+  readonly replicas?: number | undefined;
+  /** For `replicated-job`. Default: `replicas`. */
+  readonly maxConcurrent?: number | undefined;
+  readonly ports?: readonly PublishedPort[] | undefined;
+  /** A new or changed task starts only once these hold. Write a service after those that it depends on. */
+  readonly dependsOn?: readonly Dependency[] | undefined;
+  readonly update?: UpdatePolicy | undefined;
+  /** How the previous task is brought back after a failed update. */
+  readonly rollback?: UpdatePolicy | undefined;
+  /** The writer's own record of this spec, which is rolled back with it. The controller does not read it. */
+  readonly source?: string | undefined;
+}
+
+export interface Task {
+  readonly image: string;
+  /** Default: Kubernetes' rule, by the image's tag. */
+  readonly pullPolicy?: 'Always' | 'IfNotPresent' | 'Never' | undefined;
+  /** Names of Secrets with registry credentials. */
+  readonly pullSecrets?: readonly string[] | undefined;
+  /** Replaces the image's ENTRYPOINT, and discards its CMD. Like `command` and `environment` it is literal: `$(NAME)` is not expanded. */
+  readonly entrypoint?: readonly string[] | undefined;
+  /** Replaces the image's CMD. */
+  readonly command?: readonly string[] | undefined;
+  readonly environment?: StringMap | undefined;
+  readonly workingDir?: string | undefined;
+  /** `USER[:GROUP]`, each a number or a name in the image. */
+  readonly user?: string | undefined;
+  /** Supplementary group IDs. */
+  readonly groups?: readonly number[] | undefined;
+  /** A DNS label. Default: the pod's name. */
+  readonly hostname?: string | undefined;
+  /** They become annotations of the pods. */
+  readonly labels?: StringMap | undefined;
+  readonly tty?: boolean | undefined;
+  readonly stdin?: boolean | undefined;
+  readonly readOnly?: boolean | undefined;
+  readonly privileged?: boolean | undefined;
+  readonly noNewPrivileges?: boolean | undefined;
+  /** With or without `CAP_`. */
+  readonly capAdd?: readonly string[] | undefined;
+  readonly capDrop?: readonly string[] | undefined;
+  /** Default: 10. */
+  readonly stopGraceSeconds?: number | undefined;
+  readonly mounts?: readonly Mount[] | undefined;
+  readonly files?: readonly FileMount[] | undefined;
+  /** Default: the image's HEALTHCHECK. */
+  readonly healthcheck?: Healthcheck | undefined;
+  /** Default: `report`, as Compose does. With `restart`, as in Swarm, an unhealthy replica is restarted, and no name resolves to it. */
+  readonly onUnhealthy?: 'report' | 'restart' | undefined;
+  readonly restart?: RestartPolicy | undefined;
+  /** Only services that share a network reach each other. With none, only published ports are reachable. */
+  readonly networks?: readonly NetworkAttachment[] | undefined;
+  /** Instead of `networks`: the node's network, or no traffic at all. */
+  readonly networkMode?: 'host' | 'none' | undefined;
+  readonly extraHosts?: readonly { readonly name: string; readonly address: string }[] | undefined;
+  readonly dnsSearch?: readonly string[] | undefined;
+  readonly limits?: Resources | undefined;
+  readonly reservations?: Resources | undefined;
+  readonly placement?: Placement | undefined;
+  /** Any change replaces the replicas, runs a job again, or retries an update that was rolled back. */
+  readonly forceUpdate?: number | undefined;
+}
+
+export interface Mount {
+  /** `shm_size` is a `tmpfs` at `/dev/shm`. */
+  readonly type: 'volume' | 'bind' | 'tmpfs';
+  /** `volume`: a PersistentVolumeClaim; without one, a volume that lasts as long as the replica. `bind`: an absolute path on the node. */
+  readonly source?: string | undefined;
+  readonly target: string;
+  readonly readOnly?: boolean | undefined;
+  /** `volume`: don't fill an empty one with what the image has at `target`. */
+  readonly noCopy?: boolean | undefined;
+  readonly subPath?: string | undefined;
+  /** `tmpfs` only. */
+  readonly sizeBytes?: number | undefined;
+}
+
+/**
+ * One key of a Secret or ConfigMap as a file. A running replica keeps the content that it started with. So put a hash of the content
+ * into the object's name: then a change replaces the replicas, and a rollback restores the old content.
+ */
+export interface FileMount {
+  readonly kind: 'Secret' | 'ConfigMap';
+  readonly name: string;
+  readonly key: string;
+  /** An absolute path. */
+  readonly target: string;
+  /** Default: 0o444. */
+  readonly mode?: number | undefined;
+}
+
+export interface Healthcheck {
+  /** `['CMD', …]`, `['CMD-SHELL', script]` or `['NONE']`. Default: the image's, as for each other field. */
+  readonly test?: readonly string[] | undefined;
+  /** Default: 30. */
+  readonly intervalSeconds?: number | undefined;
+  /** Default: 30. */
+  readonly timeoutSeconds?: number | undefined;
+  /** Default: 3. */
+  readonly retries?: number | undefined;
+  /** Default: 0. */
+  readonly startPeriodSeconds?: number | undefined;
+}
+
+export interface RestartPolicy {
+  /** Default: `any`, and for jobs `on-failure`. With the other two the workload is a Job, whose replicas are all replaced at once. */
+  readonly condition?: 'any' | 'on-failure' | 'none' | undefined;
+  /** For `on-failure`. Default: no limit. */
+  readonly maxAttempts?: number | undefined;
+}
+
+export interface NetworkAttachment {
+  /** As `objectNameOf` returns it. A network is no object: it consists of the services that name it. */
+  readonly name: string;
+  /** Further names of the service on this network: any host names, also with `_` or `.`. List the original name if it was changed. */
+  readonly aliases?: readonly string[] | undefined;
+  /** A service whose networks are all internal has no egress. */
+  readonly internal?: boolean | undefined;
+}
+
+export interface Resources {
+  readonly cpus?: number | undefined;
+  readonly memoryBytes?: number | undefined;
+}
+
+export interface Placement {
+  /** In Swarm's syntax: `node.role==manager`, `node.labels.disk!=ssd`. */
+  readonly constraints?: readonly string[] | undefined;
+  /** Labels to spread the replicas over: `node.labels.zone`. */
+  readonly spread?: readonly string[] | undefined;
+  /** Only 0 (no limit) and 1 are supported. */
+  readonly maxReplicasPerNode?: number | undefined;
+}
+
+export interface PublishedPort {
+  readonly target: number;
+  /** Default: a free one, which the status names. */
+  readonly published?: number | undefined;
+  /** Default: `TCP`. */
+  readonly protocol?: 'TCP' | 'UDP' | 'SCTP' | undefined;
+  /** Default: `ingress`, which answers on every node. `host` answers only on the nodes of the replicas. */
+  readonly mode?: 'ingress' | 'host' | undefined;
+  /** The one address that answers, such as `127.0.0.1`. Implies mode `host`. */
+  readonly hostIP?: string | undefined;
+}
+
+export interface Dependency {
+  /** The name of a StackService. */
+  readonly service: string;
+  /** `completed` needs a service that ends: a job, or one whose restart condition is not `any`. */
+  readonly condition: 'started' | 'healthy' | 'completed';
+  /** Don't wait for a service that does not exist or has failed. */
+  readonly optional?: boolean | undefined;
+}
+
+/** The defaults are Swarm's. */
+export interface UpdatePolicy {
+  /** How many replicas are replaced at a time; 0 means all. Default: 1. */
+  readonly parallelism?: number | undefined;
+  /** The wait between two batches. Default: 0. */
+  readonly delaySeconds?: number | undefined;
+  /** Default: `stop-first`. */
+  readonly order?: 'stop-first' | 'start-first' | undefined;
+  /** How long the last new replica must run before the update is complete. Default: 5. */
+  readonly monitorSeconds?: number | undefined;
+  /** The fraction of the replicas that may fail. Default: 0. */
+  readonly maxFailureRatio?: number | undefined;
+  /** Default: `pause`. A failed rollback is never rolled back. */
+  readonly failureAction?: 'pause' | 'continue' | 'rollback' | undefined;
+}
+
+export interface StackServiceStatus {
+  /** The rest describes this generation of the spec. */
+  readonly observedGeneration?: number | undefined;
+  readonly phase?: Phase | undefined;
+  /** Why the service is `Waiting`, `Starting`, `Unhealthy` or `Failed`. */
+  readonly message?: string | undefined;
+  readonly replicas?: ReplicaCounts | undefined;
+  /** The ports of the spec, each with its `published` number. */
+  readonly ports?: readonly PublishedPort[] | undefined;
+  /** The last update. Absent until the task has changed once. */
+  readonly update?: UpdateStatus | undefined;
+  /** What runs. It differs from `spec` while a change waits for dependencies, and after a rollback: the controller never writes `spec`. */
+  readonly currentSpec?: StackServiceSpec | undefined;
+  /** What ran before that. */
+  readonly previousSpec?: StackServiceSpec | undefined;
+}
+
+/**
+ * - `Waiting`: for dependencies.
+ * - `Starting`: not all replicas of the current task run.
+ * - `Running`: all run, and not all are healthy yet. `Unhealthy`: one has failed its health check.
+ * - `Ready`: all run and are healthy, or have no health check.
+ * - `Completed`: all have exited with 0.
+ * - `Failed`: it won't run without a change: a replica has failed for good, a dependency has, or the cluster rejects the workload.
+ */
+export type Phase = 'Waiting' | 'Starting' | 'Running' | 'Unhealthy' | 'Ready' | 'Completed' | 'Failed';
+
+export interface ReplicaCounts {
+  readonly desired: number;
+  /** Of any task. */
+  readonly running: number;
+  /** Running and healthy, of the current task. */
+  readonly ready: number;
+  readonly completed: number;
+}
+
+export interface UpdateStatus {
+  readonly state: 'updating' | 'paused' | 'completed' | 'rollback_started' | 'rollback_paused' | 'rollback_completed';
+  readonly message: string;
+  readonly startedAt: string;
+  readonly completedAt?: string | undefined;
+}
