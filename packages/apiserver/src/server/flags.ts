@@ -1,4 +1,5 @@
 /** The API server's flags: the supported subset of kube-apiserver's, under the same names. */
+import { isIPv6 } from 'node:net';
 import { OperatingError, type OptionTable, type OptionValues } from '@flotilla/base';
 import { readPluginSettings } from '../admission/plugins/configuration.ts';
 import { readAuditPolicy } from '../audit/policy.ts';
@@ -63,7 +64,11 @@ export const apiServerOptionTable = {
     placeholder: 'FILE',
     help: 'EncryptionConfiguration for encryption at rest',
   },
-  'bind-address': { kind: 'string', default: '127.0.0.1', placeholder: 'IP', help: 'Address to listen on' },
+  'bind-address': {
+    kind: 'string',
+    placeholder: 'IP',
+    help: 'Address to listen on. Default: all addresses with --advertise-address, else 127.0.0.1',
+  },
   'secure-port': {
     kind: 'integer',
     default: 6443,
@@ -186,6 +191,12 @@ export const apiServerOptionTable = {
 
 export type ApiServerFlags = OptionValues<typeof apiServerOptionTable>;
 
+/** kubeadm names only the advertised address, and expects the server there and on loopback. */
+function defaultBindAddress(advertised: string | undefined): string {
+  if (advertised === undefined) return '127.0.0.1';
+  return isIPv6(advertised) ? '::' : '0.0.0.0';
+}
+
 /**
  * Converts flags to options, reading the files that they refer to.
  * @throws OperatingError `INVALID_OPTIONS`, listing every missing flag and unreadable file.
@@ -223,7 +234,7 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
     ...(encryptionFile !== undefined && { encryption: await encryptionOf(encryptionFile) }),
     ...(flags['audit-policy-file'] !== undefined && { audit: await auditOf(flags['audit-policy-file']) }),
     compactionIntervalMs: flags['etcd-compaction-interval'] * 1_000,
-    bindAddress: flags['bind-address'],
+    bindAddress: flags['bind-address'] ?? defaultBindAddress(address),
     securePort: flags['secure-port'],
     tlsCert: await required('tls-cert-file'),
     tlsKey: await required('tls-private-key-file'),
