@@ -44,7 +44,7 @@ export {
 } from './process-table.ts';
 export { removeTree } from './remove-tree.ts';
 export { type ServiceOptions, outsideService } from './service-cgroup.ts';
-export { exitCodeOfSignal, killMarked, parseSignal, sendSignal, signalGroup } from './signals.ts';
+export { exitCodeOfSignal, killExiting, killMarked, parseSignal, sendSignal, signalGroup } from './signals.ts';
 export { createSocketFactory } from './socket-factory.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { missingPackages, toolEnvironment } from './tools.ts';

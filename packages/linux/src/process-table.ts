@@ -70,7 +70,7 @@ export function descendantsOf(pid: number): readonly number[] {
 
 /** Reads the process table once, and returns a function that lists the processes in the mount namespace of one. */
 export function mountNamespacePeers(): (pid: number) => readonly number[] {
-  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger);
+  const pids = allPids();
   const namespaces = new Map(pids.map((pid) => [pid, mountNamespaceOf(pid)]));
   return (pid) => {
     const own = namespaces.get(pid);
@@ -133,9 +133,7 @@ export function findMarked(variable: string, prefix: string): readonly MarkedPro
   const found: MarkedProcess[] = [];
   const needle = `${variable}=${prefix}`;
   const bootId = readBootId();
-  for (const name of readdirSync('/proc')) {
-    if (!/^\d+$/.test(name)) continue;
-    const pid = Number(name);
+  for (const pid of allPids()) {
     const environment = environmentOf(pid);
     if (environment === undefined || !environment.includes(needle)) continue;
     const value = environment.split('\0').find((entry) => entry.startsWith(needle));
@@ -146,6 +144,25 @@ export function findMarked(variable: string, prefix: string): readonly MarkedPro
   }
   return found;
 }
+
+/** PF_EXITING in the flags of a thread. */
+const exitingFlag = 0x4;
+
+/**
+ * The processes of a group that are on their way out. They have no environment any more, so {@link findMarked} misses them, but they
+ * keep their ports and locks until their last thread is gone. Empty without /proc.
+ */
+export function findExiting(groupId: number): readonly number[] {
+  if (!onLinux) return [];
+  const isExiting = (pid: number): boolean => {
+    const fields = readStatFields(pid) ?? [];
+    const [state, group, flags, threads] = [fields[0], Number(fields[2]), Number(fields[6]), Number(fields[17])];
+    return group === groupId && (flags & exitingFlag) !== 0 && (state !== 'Z' || threads > 1);
+  };
+  return allPids().filter(isExiting);
+}
+
+const allPids = (): readonly number[] => readdirSync('/proc').map(Number).filter(Number.isInteger);
 
 const containerEnvironmentMaxBytes = 128 << 10;
 

@@ -1,7 +1,7 @@
 /** Sends signals to processes and their groups. A target that is already gone is no error. */
 import { constants } from 'node:os';
 import { codeOf } from '@flotilla/base';
-import { findMarked, isRunning, type ProcessIdentity } from './process-table.ts';
+import { findExiting, findMarked, isRunning, type ProcessIdentity } from './process-table.ts';
 
 /** Signals the process group of `leader`, unless that process has exited (its pid may have been reused). */
 export function signalGroup(leader: ProcessIdentity, signal: NodeJS.Signals | number): void {
@@ -12,6 +12,16 @@ export function signalGroup(leader: ProcessIdentity, signal: NodeJS.Signals | nu
 export function killMarked({ variable, prefix }: { readonly variable: string; readonly prefix: string }): boolean {
   const found = findMarked(variable, prefix);
   for (const { identity } of found) sendSignal(identity.pid, 'SIGKILL');
+  return found.length === 0;
+}
+
+/**
+ * Kills the processes of a group whose main thread has begun to exit. Returns true if there was none, and so all that were killed
+ * earlier have closed their files.
+ */
+export function killExiting(groupId: number): boolean {
+  const found = sendSignal(-groupId, 0) ? findExiting(groupId) : [];
+  for (const pid of found) sendSignal(pid, 'SIGKILL');
   return found.length === 0;
 }
 
@@ -32,13 +42,14 @@ export function parseSignal(text: string): NodeJS.Signals | number {
 const firstRealTimeSignal = 34;
 const lastRealTimeSignal = 64;
 
-/** Sends a signal; a negative target is a process group. A target that is gone is not an error. */
-export function sendSignal(target: number, signal: NodeJS.Signals | number): void {
+/** Sends a signal; a negative target is a process group. Returns false if the target is gone or out of reach. */
+export function sendSignal(target: number, signal: NodeJS.Signals | number): boolean {
   try {
-    process.kill(target, signal);
+    return process.kill(target, signal);
   } catch (error) {
     // ESRCH: already gone. EPERM: it switched user; the caller will see that it is still running.
     const code = codeOf(error);
     if (code !== 'ESRCH' && code !== 'EPERM') throw error;
+    return false;
   }
 }

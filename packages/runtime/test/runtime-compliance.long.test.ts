@@ -4,8 +4,9 @@ import { openInheritableFiles } from './support/leaked-descriptors.ts';
 import { isRoot, plainUser, runAgain } from './support/other-users.ts';
 import { openBench } from './support/runtime-bench.ts';
 
+/** A killed process frees its memory before it closes its sockets. With this much, a stop that returns too early is noticed. */
 const greeter = (port: number): string =>
-  `require('net').createServer((socket) => socket.end('hello')).listen(${port})`;
+  `globalThis.ballast = Buffer.alloc(256 << 20, 1); require('net').createServer((socket) => socket.end('hello')).listen(${port})`;
 
 await openInheritableFiles(t);
 runtimeCompliance({

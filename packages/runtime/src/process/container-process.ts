@@ -25,6 +25,7 @@ import {
   exitCodeOfSignal,
   identifyChild,
   isRunning,
+  killExiting,
   killMarked,
   parseSignal,
   type ServiceOptions,
@@ -307,8 +308,12 @@ export class ContainerProcess {
     this.#poll?.cancel();
     const { cgroup, marker } = this.#dependencies;
     if (exit.exitCode !== 0 && cgroup?.wasOomKilled() === true) this.#ending = outOfMemoryExit;
+    const { phase } = this.#record;
     await this.#repeatUntil(
-      () => killMarked({ variable: markerVariable, prefix: marker }) && (cgroup?.remove() ?? true),
+      () =>
+        killMarked({ variable: markerVariable, prefix: marker }) &&
+        (phase.state !== 'running' || killExiting(phase.process.pid)) &&
+        (cgroup?.remove() ?? true),
     );
     // After a detach, the next kubelet records the exit.
     if (this.#closed.signal.aborted) return;
