@@ -4,7 +4,7 @@ import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-c
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { leadingBrain } from '../support/objects.ts';
-import { median } from '../support/timing.ts';
+import { checkMedianTime } from '../support/timing.ts';
 import { until } from '../support/until.ts';
 import { startWriteStream } from '../support/write-stream.ts';
 
@@ -35,8 +35,7 @@ export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> 
       gapsMs.push(writer.longestGapMs());
       await cluster.untilBack(leader, oldPid);
     }
-    const gapMs = median(gapsMs);
-    t.ok(gapMs < 1000, `the median of the longest gaps, ${Math.round(gapMs)} ms, is below 1 s`);
+    checkMedianTime(t, 'the longest gap', { timesMs: gapsMs, limitMs: 1000 });
   });
 
   await t.test('kill -9 of all three brains at once: everything is back after their restart', async (t) => {

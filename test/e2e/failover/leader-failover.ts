@@ -3,7 +3,7 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest } from '../support/cluster.ts';
 import { kubectlOutput, untilLed, untilReady } from '../support/objects.ts';
-import { median } from '../support/timing.ts';
+import { checkMedianTime } from '../support/timing.ts';
 
 const elections = { scheduler: 'kube-scheduler', controllers: 'kube-controller-manager' } as const;
 /** The default of `startCluster`. */
@@ -25,7 +25,7 @@ export async function testLeaderFailover(t: Test, cluster: Cluster): Promise<voi
       timesMs.push(Math.round(performance.now() - killedMs));
       await cluster.untilBack(leader, pid);
     }
-    t.ok(median(timesMs) < (ttlSeconds + 2) * 1000, `${election} failed over in ${timesMs.join(', ')} ms`);
+    checkMedianTime(t, `the failover of ${election}`, { timesMs, limitMs: (ttlSeconds + 2) * 1000 });
   };
   await Promise.all(Object.entries(elections).map(failOver));
   await kubectlOutput(cluster, 'scale', 'deploy/web', '--replicas=4');

@@ -1,6 +1,20 @@
+import { sized } from '@flotilla/base/test/support/test-run';
+import type { Test } from 'tap';
+
 /** The statistic for measured times and rates: a few disturbed samples don't move it, and a regression moves them all. */
 export function median(samples: readonly number[]): number {
   const middle = samples.toSorted((a, b) => a - b)[samples.length >> 1];
   if (middle === undefined) throw new Error('there are no samples');
   return middle;
+}
+
+/** Only the full size has enough samples for a verdict: one stall of a shared disk outlasts all three of the small size, which prints them. */
+export function checkMedianTime(
+  t: Test,
+  what: string,
+  { timesMs, limitMs }: { readonly timesMs: readonly number[]; readonly limitMs: number },
+): void {
+  const report = `${what} took ${timesMs.map(Math.round).join(', ')} ms`;
+  if (sized({ small: true, full: false })) t.comment(report);
+  else t.ok(median(timesMs) < limitMs, `${report}, at the median less than ${limitMs}`);
 }

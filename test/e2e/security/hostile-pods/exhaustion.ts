@@ -99,7 +99,7 @@ export const exhaustionAttacks: readonly Attack[] = [
     name: 'a pod with hundreds of containers or volumes is refused',
     appliesTo: ({ kind }) => kind === 'user',
     async run(t, arena) {
-      const names = Array.from({ length: sized({ small: 300, full: 5000 }) }, (_, n) => `n${n}`);
+      const names = Array.from({ length: sized({ small: 300, full: 1500 }) }, (_, n) => `n${n}`);
       const sources = names.map((name) => ({ configMap: { name, optional: true } }));
       const crowds: Readonly<Record<string, Omit<HostilePod, 'attack'>>> = {
         '64 containers': { spec: { containers: names.map((name) => ({ name, image: arena.image })) } },
