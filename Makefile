@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long test-times tools bench bench-api bench-scheduler bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster proto clean
+.PHONY: help up down build check test test-long test-times tools bench bench-api bench-scheduler bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -84,6 +84,10 @@ chaos: build ## kill, pause and cut off real members under load (MINUTES=2)
 # Three servers and two workers on test hosts, as root; a failing round prints how to replay it, and keeps the machines' logs.
 chaos-cluster: build ## put a cluster of five machines through faults (ROUNDS=12 SEED=1 RUNTIME=containerd)
 	node dist-test/chaos/cluster/main.js
+
+# As root, after `make tools`. docs/developing.md has the other variables.
+differential: build ## send the same requests to kube-apiserver and to ours (REQUESTS=10000 SEED=1 KINDS=Pod,Job)
+	node dist-test/differential/requests/main.js
 
 # Other releases of Node than the one at hand: npm has the binaries.
 NODE_PACKAGE := node-linux-$(if $(filter aarch64,$(shell uname -m)),arm64,x64)

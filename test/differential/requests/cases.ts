@@ -1,0 +1,66 @@
+/** Where cases come from: the real server, or a recording of its answers. */
+import { once } from 'node:events';
+import { createReadStream, createWriteStream } from 'node:fs';
+import { createInterface } from 'node:readline';
+import { pipeline } from 'node:stream/promises';
+import { createGunzip, createGzip } from 'node:zlib';
+import { markHandled } from '@flotilla/base';
+import type { Teardown } from '../../e2e/support/cluster.ts';
+import { drawCase } from './draw-case.ts';
+import type { Case } from './exchange.ts';
+import type { Seed } from './seeds.ts';
+import { publishedBy, startRealServer } from './servers.ts';
+
+const casesAtOnce = 3;
+
+export interface Selection {
+  readonly seeds: readonly Seed[];
+  /** The index of the only case. */
+  readonly only?: number | undefined;
+}
+
+/** Without end, unless one case is selected. */
+export async function* realCases(
+  t: Teardown,
+  seed: number,
+  { seeds, only }: Selection,
+): AsyncGenerator<Case, void, void> {
+  const send = await startRealServer(t, seeds);
+  const source = { seed, seeds, send, published: await publishedBy(send, seeds) };
+  if (only !== undefined) return yield await drawCase(source, only);
+  const running: Promise<Case>[] = [];
+  try {
+    for (let index = 0; ; index++) {
+      const drawn = drawCase(source, index);
+      markHandled(drawn);
+      running.push(drawn);
+      if (running.length === casesAtOnce) yield await (running.shift() as Promise<Case>);
+    }
+  } finally {
+    await Promise.allSettled(running);
+  }
+}
+
+/** Writes cases with `requests` requests in all, one a line. Kind and index stand in front, so that a reader can skip a line unparsed. */
+export async function record(cases: AsyncIterable<Case>, file: string, requests: number): Promise<void> {
+  const gzip = createGzip();
+  const written = pipeline(gzip, createWriteStream(file));
+  let left = requests;
+  for await (const one of cases) {
+    if (!gzip.write(`${one.kind} ${one.index} ${JSON.stringify(one)}\n`)) await once(gzip, 'drain');
+    left -= one.exchanges.length;
+    if (left <= 0) break;
+  }
+  gzip.end();
+  await written;
+}
+
+export async function* recordedCases(file: string, { seeds, only }: Selection): AsyncGenerator<Case> {
+  const kinds = new Set(seeds.map(({ object }) => object.kind));
+  for await (const line of createInterface({ input: createReadStream(file).pipe(createGunzip()) })) {
+    const [kind = '', index] = line.split(' ', 2);
+    if (!kinds.has(kind) || (only !== undefined && Number(index) !== only)) continue;
+    yield JSON.parse(line.slice(line.indexOf('{'))) as Case;
+    if (only !== undefined) return;
+  }
+}

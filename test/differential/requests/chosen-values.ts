@@ -1,0 +1,57 @@
+/** The values that each server chooses for itself: uids, resource versions, times, addresses, ports and random names. */
+import { type JsonObject, isRecord } from '@flotilla/base';
+import type { Request } from './exchange.ts';
+import { valueAt } from './edits.ts';
+
+/** Requests have no such values of their own: their times are before 2022, and their addresses outside of the Service CIDR. */
+const patterns: Readonly<Record<string, RegExp>> = {
+  UID: /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/gu,
+  TIME: /2(?:02[2-9]|0[3-9]\d|[1-9]\d\d)-\d\d-\d\dT[\d:.]+Z/gu,
+  IP: /\b10\.(?:9[6-9]|10\d|11[01])\.\d+\.\d+/gu,
+  PORT: /\b3[0-2]\d{3}\b/gu,
+  'kube-api-access': /kube-api-access-\w{5}/gu,
+  CREDENTIAL: /X509SHA256=\w+/gu,
+};
+
+export function maskedText(text: string): string {
+  return Object.entries(patterns).reduce((masked, [name, pattern]) => masked.replace(pattern, name), text);
+}
+
+function mapLeaves(value: unknown, map: (leaf: unknown, key: string) => unknown, key = ''): unknown {
+  if (Array.isArray(value)) return value.map((item) => mapLeaves(item, map, key));
+  if (!isRecord(value)) return map(value, key);
+  const entries = Object.entries(value).map(([name, inner]) => [map(name, 'name'), mapLeaves(inner, map, name)]);
+  return Object.fromEntries(entries);
+}
+
+function maskedLeaf(leaf: unknown, key: string): unknown {
+  if (key === 'resourceVersion' && /^\d\d+$/u.test(String(leaf))) return 'VERSION';
+  if (typeof leaf === 'number') return /nodePort$/iu.test(key) && leaf >= 30_000 && leaf < 33_000 ? 'PORT' : leaf;
+  return typeof leaf === 'string' && leaf.length > 8 ? maskedText(leaf) : leaf;
+}
+
+/** Replaces them with placeholders. */
+export function masked(object: JsonObject): JsonObject {
+  const { name, generateName } = (object['metadata'] ?? {}) as { name?: string; generateName?: string };
+  const isGenerated = generateName !== undefined && name?.slice(0, -5) === generateName.slice(0, 58);
+  const named = isGenerated ? (JSON.parse(JSON.stringify(object).replaceAll(name, 'GENERATED')) as unknown) : object;
+  return mapLeaves(named, maskedLeaf) as JsonObject;
+}
+
+/** Translates requests that were made from the real server's object, so that they have the values of ours. */
+export function translator(real: JsonObject, ours: JsonObject): (request: Request) => Request {
+  const twins = new Map<string, unknown>();
+  const pair = (one: unknown, other: unknown, key: string): void => {
+    if (typeof one === 'object' && one !== null) {
+      for (const [step, inner] of Object.entries(one))
+        pair(inner, valueAt(other, [step]), Array.isArray(one) ? key : step);
+    } else if (one !== other && maskedLeaf(one, key) === maskedLeaf(other, key)) {
+      twins.set(`${key} ${String(one)}`, other);
+    }
+  };
+  pair(real, ours, '');
+  return (request) => ({
+    ...request,
+    body: mapLeaves(request.body, (leaf, key) => twins.get(`${key} ${String(leaf)}`) ?? leaf),
+  });
+}

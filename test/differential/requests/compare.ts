@@ -1,0 +1,184 @@
+/** The differences between two answers to one request. Each has a signature, which is the same wherever its cause is. */
+import { type Schema, builtinKinds, deepEqual, inOrder } from '@flotilla/api';
+import { type JsonObject, isRecord } from '@flotilla/base';
+import { masked, maskedText } from './chosen-values.ts';
+import { valueAt } from './edits.ts';
+import { type Answer, isSuccess } from './exchange.ts';
+
+/**
+ * - `accepts`, `rejects`: ours does, and Kubernetes does not.
+ * - `code`: another status code or reason.
+ * - `message`: only one message has a phrase that clients match on.
+ * - `object`, `managers`: the object, or its `managedFields`.
+ * - `writes`: ours stores a new version where Kubernetes sees no change.
+ * - `causes`, `warnings`: both reject, but for other fields; or other warnings. These two do not count as failures.
+ */
+export type Aspect =
+  | 'accepts'
+  | 'rejects'
+  | 'code'
+  | 'message'
+  | 'object'
+  | 'managers'
+  | 'writes'
+  | 'causes'
+  | 'warnings';
+
+export interface Difference {
+  readonly aspect: Aspect;
+  /** The field or the message, without indexes and values. */
+  readonly place: string;
+  readonly real: unknown;
+  readonly ours: unknown;
+}
+
+export const isMinor = ({ aspect }: Difference): boolean => aspect === 'causes' || aspect === 'warnings';
+
+/** kubectl, Helm, Argo CD, Flux, Terraform and controllers look for these. */
+const matchedPhrases = [
+  'field is immutable',
+  'updates to statefulset spec for fields other than',
+  'pod updates may not change fields',
+  'may not change once set',
+  'the object has been modified',
+  'already exists',
+  'is already allocated',
+  'Apply failed with',
+  'unknown field',
+  'field not declared in schema',
+];
+
+export function compareAnswers(real: Answer, ours: Answer): readonly Difference[] {
+  const summaries = { real: summaryOf(real), ours: summaryOf(ours) };
+  if (isSuccess(real) !== isSuccess(ours)) {
+    const [aspect, rejection] = isSuccess(ours) ? (['accepts', real] as const) : (['rejects', ours] as const);
+    return [{ aspect, place: causesOf(rejection)[0] ?? '', ...summaries }];
+  }
+  const [realCode, ourCode] = [real, ours].map(({ code, body }) =>
+    code < 300 ? code : `${code}${textOf(body['reason'])}`,
+  );
+  if (realCode !== ourCode)
+    return [{ aspect: 'code', place: `${ourCode} for ${realCode} ${causesOf(real)[0]}`, ...summaries }];
+  if (isSuccess(real)) {
+    const warnings = oneSided(real.warnings.map(generalized), ours.warnings.map(generalized));
+    return [
+      ...compareObjects(real.body, ours.body),
+      ...warnings.map((place) => ({ aspect: 'warnings' as const, place, real: real.warnings, ours: ours.warnings })),
+    ];
+  }
+  const phrasesOf = ({ body }: Answer): readonly string[] =>
+    matchedPhrases.filter((phrase) => textOf(body['message']).includes(phrase));
+  const phrases = oneSided(phrasesOf(real), phrasesOf(ours));
+  const causes = oneSided(causesOf(real), causesOf(ours));
+  // `kubectl apply --server-side` prints the conflicts, and tools decide by them whether to force.
+  const aspect = textOf(real.body['message']).startsWith('Apply failed') ? 'managers' : 'causes';
+  return [
+    ...phrases.map((place): Difference => ({ aspect: 'message', place, ...summaries })),
+    ...causes.map((place): Difference => ({ aspect, place, ...summaries })),
+  ];
+}
+
+const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
+const summaryOf = ({ code, body }: Answer): string => `${code} ${textOf(body['message'])}`;
+
+function oneSided(real: readonly string[], ours: readonly string[]): readonly string[] {
+  return [
+    ...new Set(real.filter((one) => !ours.includes(one)).map((one) => `lacks ${one}`)),
+    ...new Set(ours.filter((one) => !real.includes(one)).map((one) => `adds ${one}`)),
+  ];
+}
+
+/** A message or a path without what varies between requests. */
+function generalized(text: string): string {
+  return maskedText(text.replace(/^299 - "(.*)"$/su, '$1'))
+    .replace(/\[[^\]]*\]/gu, '[]')
+    .replace(/\\?"[^"]*"/gu, '""')
+    .replace(/\([^)]*\)/gu, '()')
+    .replace(/\b(?:c\d+|a{60,}|\d{4,})\b/gu, 'N')
+    .replace(/\n.*/su, '')
+    .slice(0, 160);
+}
+
+function causesOf({ body }: Answer): readonly string[] {
+  const causes = (valueAt(body, ['details', 'causes']) ?? []) as readonly JsonObject[];
+  if (causes.length === 0) return [generalized(textOf(body['message']))];
+  return causes
+    .map(({ field, reason }) => `${generalized(textOf(field))} ${textOf(reason).replace('FieldValue', '')}`)
+    .sort();
+}
+
+function compareObjects(real: JsonObject, ours: JsonObject): readonly Difference[] {
+  const [a, b] = [real, ours].map((body) => {
+    const model = builtinKinds.byType({ apiVersion: textOf(body['apiVersion']), kind: textOf(body['kind']) })?.model;
+    const { metadata = {}, ...object } = masked(body);
+    const {
+      managedFields = [],
+      name,
+      ...others
+    } = metadata as { managedFields?: readonly JsonObject[]; name?: string };
+    return {
+      object: asGoReads(model, { ...object, metadata: { ...others, ...(name && { name }) } }),
+      managers: byManager(managedFields),
+    };
+  });
+  const managers = [...leafDifferences(a?.managers, b?.managers, '')].map((difference): Difference => {
+    const { path, real, ours } = difference;
+    const place = path
+      .replace(/^\.[^|]*\|/u, '')
+      .replace(/\.k:\{.*?\}|\.v:".*?"/gu, '[]')
+      .replaceAll('f:', '');
+    return { aspect: 'managers', place: `${sideOf(difference)} ${generalized(place)}`, real: { [path]: real }, ours };
+  });
+  const fields = [...leafDifferences(a?.object, b?.object, '')].map((difference): Difference => {
+    const { path, real, ours } = difference;
+    return { aspect: 'object', place: `${sideOf(difference)} ${generalized(path)}`, real, ours };
+  });
+  // Other fields have other managers.
+  return fields.length > 0 ? fields : managers;
+}
+
+/** The order of entries follows from their times, which differ. */
+function byManager(entries: readonly JsonObject[]): JsonObject {
+  return Object.fromEntries(
+    entries.map(({ manager, operation, subresource = 'object', apiVersion, fieldsV1, time }) => [
+      `${textOf(manager)} ${textOf(apiVersion)}|${textOf(operation)}/${textOf(subresource)}`,
+      { ...(fieldsV1 as JsonObject), time },
+    ]),
+  );
+}
+
+/** Leaves out the fields that a Go client can't tell from absent ones: nulls, and the zero values of fields that are no pointers. */
+function asGoReads(schema: Schema | undefined, value: unknown): unknown {
+  if (schema?.type === 'list' && Array.isArray(value)) return value.map((item) => asGoReads(schema.items, item));
+  if (!isRecord(value) || (schema?.type !== 'model' && schema?.type !== 'map')) return value;
+  const entries = Object.entries(value).flatMap(([key, inner]) => {
+    if (schema.type === 'map') return [[key, asGoReads(schema.values, inner)]];
+    const field = schema.fields[key];
+    const read = asGoReads(field?.schema, inner);
+    const isCollection = field?.schema.type === 'list' || field?.schema.type === 'map';
+    const isEmpty = typeof read === 'object' && Object.keys(read ?? {}).length === 0;
+    return read === null || deepEqual(read, field?.unset) || (isCollection && isEmpty) ? [] : [[key, read]];
+  });
+  return Object.fromEntries(entries);
+}
+
+interface LeafDifference {
+  readonly path: string;
+  readonly real: unknown;
+  readonly ours: unknown;
+}
+
+const sideOf = ({ real, ours }: LeafDifference): string =>
+  ours === undefined ? 'lacks' : real === undefined ? 'adds' : 'changes';
+
+function* leafDifferences(real: unknown, ours: unknown, path: string): Generator<LeafDifference> {
+  if (deepEqual(real, ours)) return;
+  if (isRecord(real) && isRecord(ours)) {
+    for (const key of new Set([...Object.keys(real), ...Object.keys(ours)]))
+      yield* leafDifferences(real[key], ours[key], `${path}.${key}`);
+  } else if (Array.isArray(real) && Array.isArray(ours) && real.length === ours.length) {
+    for (const index of real.keys()) yield* leafDifferences(real[index], ours[index], `${path}[]`);
+  } else {
+    yield { path, real: inOrder(real), ours: inOrder(ours) };
+  }
+}

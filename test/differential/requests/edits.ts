@@ -1,0 +1,100 @@
+/** Changes of one place in an object, and the patches that express them. */
+import { type Field, type Schema, deepEqual } from '@flotilla/api';
+import { type JsonObject, isRecord } from '@flotilla/base';
+
+export type Path = readonly (string | number)[];
+
+export interface Edit {
+  readonly path: Path;
+  /** Undefined removes the field or the item. */
+  readonly value: unknown;
+}
+
+export function valueAt(value: unknown, path: Path): unknown {
+  return path.reduce((inner, step) => (inner as JsonObject | null | undefined)?.[step], value);
+}
+
+export function edited(value: unknown, { path: [step, ...path], value: wanted }: Edit): unknown {
+  if (step === undefined) return wanted;
+  const inner = edited(valueAt(value, [step]), { path, value: wanted });
+  if (Array.isArray(value)) return value.toSpliced(Number(step), 1, ...(inner === undefined ? [] : [inner]));
+  const { [step]: _, ...others } = isRecord(value) ? value : {};
+  return inner === undefined ? others : { ...others, [step]: inner };
+}
+
+export function editText({ path, value }: Edit): string {
+  const place = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('');
+  if (value === undefined) return `without ${place}`;
+  return `${place} = ${JSON.stringify(value).replace(/a{64,}/gu, ({ length }) => `a×${length}`)}`;
+}
+
+export function jsonPatch(edits: readonly Edit[]): readonly JsonObject[] {
+  return edits.map(({ path, value }) => {
+    const pointer = path.map((step) => `/${String(step).replaceAll('/', '~1')}`).join('');
+    const op = typeof path.at(-1) === 'number' ? 'replace' : 'add';
+    return value === undefined ? { op: 'remove', path: pointer } : { op, path: pointer, value };
+  });
+}
+
+/** The directives that a strategic merge patch may use beside those that it needs. */
+export const directives = ['none', 'setElementOrder', 'retainKeys', 'replace', 'delete', 'primitiveList'] as const;
+export type Directive = (typeof directives)[number];
+
+interface Change<T = JsonObject> {
+  readonly before: T;
+  readonly after: T;
+  readonly directive: Directive;
+}
+
+/** The strategic merge patch that leads from one object to the other. Without a schema it is a JSON merge patch. */
+export function mergePatch(schema: Schema | undefined, { before, after, directive }: Change): JsonObject {
+  const keys = [...new Set([...Object.keys(before), ...Object.keys(after)])];
+  const entries = keys
+    .filter((key) => !deepEqual(before[key], after[key]))
+    .map((key): JsonObject => {
+      const field = schema?.type === 'model' ? schema.fields[key] : undefined;
+      const [old, now] = [before[key], after[key]];
+      if (field && Array.isArray(now))
+        return listPatch(key, field, { before: Array.isArray(old) ? old : [], after: now, directive });
+      if (now === undefined) return { [key]: directive === 'delete' && isRecord(old) ? { $patch: 'delete' } : null };
+      if (!isRecord(old) || !isRecord(now)) return { [key]: now };
+      if (directive === 'replace' && field?.schema.type === 'map') return { [key]: { $patch: 'replace', ...now } };
+      return { [key]: innerPatch(field, field?.schema, { before: old, after: now, directive }) };
+    });
+  return Object.assign({}, ...entries) as JsonObject;
+}
+
+function innerPatch(field: Field | undefined, schema: Schema | undefined, change: Change): JsonObject {
+  const retains = change.directive === 'retainKeys' && field?.merging.patchStrategy?.includes('retainKeys');
+  return { ...mergePatch(schema, change), ...(retains && { $retainKeys: Object.keys(change.after) }) };
+}
+
+function listPatch(key: string, field: Field, { before, after, directive }: Change<readonly unknown[]>): JsonObject {
+  const { patchStrategy = '', patchMergeKey } = field.merging;
+  const isMerged = patchStrategy.includes('merge');
+  const ordered = (order: readonly unknown[]): JsonObject =>
+    directive === 'setElementOrder' ? { [`$setElementOrder/${key}`]: order.toReversed() } : {};
+  if (patchMergeKey === undefined) {
+    if (!isMerged && (directive !== 'primitiveList' || before.some(isRecord))) return { [key]: after };
+    const gone = before.filter((item) => !after.includes(item));
+    const added = after.filter((item) => !before.includes(item));
+    return {
+      ...(gone.length > 0 && { [`$deleteFromPrimitiveList/${key}`]: gone }),
+      ...(added.length > 0 && { [key]: added }),
+      ...ordered(after),
+    };
+  }
+  if (directive === 'replace') return { [key]: [{ $patch: 'replace' }, ...after] };
+  const keyOf = (item: unknown): JsonObject => ({ [patchMergeKey]: valueAt(item, [patchMergeKey]) });
+  const twin = (item: unknown, list: readonly unknown[]): unknown =>
+    list.find((other) => deepEqual(keyOf(other), keyOf(item)));
+  const items = field.schema.type === 'list' ? field.schema.items : undefined;
+  const changed = after.flatMap((item) => {
+    const old = twin(item, before);
+    if (!isRecord(old) || !isRecord(item)) return [item];
+    if (deepEqual(old, item)) return [];
+    return [{ ...keyOf(item), ...innerPatch(field, items, { before: old, after: item, directive }) }];
+  });
+  const gone = before.filter((item) => !twin(item, after)).map((item) => ({ ...keyOf(item), $patch: 'delete' }));
+  return { [key]: [...changed, ...gone], ...ordered(after.map(keyOf)) };
+}

@@ -1,0 +1,69 @@
+/** `make differential`: the same requests to kube-apiserver and to ours. docs/developing.md describes the variables. */
+import { randomInt } from 'node:crypto';
+import { type EndStep, endAll } from '@flotilla/base';
+import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
+import { realCases, record, recordedCases } from './cases.ts';
+import { isEffective } from './exchange.ts';
+import { compareCases, describeFindings, summaryOf } from './findings.ts';
+import type { Compared } from './replay-case.ts';
+import { seeds as allSeeds } from './seeds.ts';
+import { startOurServer } from './servers.ts';
+
+function fail(message: string): never {
+  console.error(`differential: ${message}`);
+  process.exit(2);
+}
+
+function wholeNumber(name: string): number | undefined {
+  const text = process.env[name];
+  if (!text) return undefined;
+  return /^\d+$/u.test(text) ? Number(text) : fail(`${name} must be a whole number, not "${text}"`);
+}
+
+const { KINDS, RECORD, REPLAY, SHOW } = process.env;
+const seed = wholeNumber('SEED') ?? randomInt(2, 1_000_000);
+const requests = wholeNumber('REQUESTS') ?? (REPLAY ? Infinity : 10_000);
+const only = wholeNumber('CASE');
+const seeds = allSeeds.filter(
+  ({ object }) => !KINDS || new RegExp(`^(?:${KINDS.replaceAll(',', '|')})$`, 'u').test(object.kind),
+);
+if (seeds.length === 0) fail(`KINDS=${KINDS} matches no kind; try KINDS=Pod,Service`);
+if (SHOW && SHOW !== 'accepted' && SHOW !== 'minor') fail(`SHOW must be accepted or minor, not "${SHOW}"`);
+const missing = !REPLAY && controlPlaneMissing();
+if (missing) fail(missing);
+
+/** Prints in full the requests that have changed the object or were answered differently. */
+function printCase(compared: readonly Compared[]): void {
+  for (const { exchange, ours, differences } of compared) {
+    const { title, request, answer } = exchange;
+    if (differences.length === 0 && !isEffective(exchange, answer)) continue;
+    console.log(`# ${title}\n${request.method} ${request.path} ${JSON.stringify(request.body) ?? ''}`);
+    if (differences.length > 0) console.log(`Kubernetes: ${JSON.stringify(answer)}\nFlotilla: ${JSON.stringify(ours)}`);
+  }
+}
+
+const endSteps: EndStep[] = [];
+const t = { teardown: (step: EndStep) => void endSteps.unshift(step) };
+try {
+  if (!REPLAY) console.log(`SEED=${seed}`);
+  const cases = REPLAY ? recordedCases(REPLAY, { seeds, only }) : realCases(t, seed, { seeds, only });
+  if (RECORD) {
+    await record(cases, RECORD, requests);
+  } else {
+    const outcome = await compareCases({
+      cases,
+      requests,
+      send: await startOurServer(t, seeds),
+      onCase(compared, { requests: done, failed }) {
+        if (only !== undefined) printCase(compared);
+        else if (process.stderr.isTTY) process.stderr.write(`${done} requests, ${failed} differ\r`);
+      },
+    });
+    for (const text of describeFindings(outcome, SHOW === 'accepted' || SHOW === 'minor' ? SHOW : 'failure'))
+      console.log(text);
+    console.log(summaryOf(outcome));
+    if (outcome.failed > 0) process.exitCode = 1;
+  }
+} finally {
+  await endAll(endSteps);
+}

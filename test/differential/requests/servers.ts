@@ -1,0 +1,122 @@
+/** The two API servers, with the same settings and the objects that all cases rely on. */
+import { type JsonObject, systemClock } from '@flotilla/base';
+import { selfSigned, startTestApiServer } from '../../components/api-server.ts';
+import { startControlPlane } from '../../control-plane/control-plane.ts';
+import type { Teardown } from '../../e2e/support/cluster.ts';
+import { until } from '../../e2e/support/until.ts';
+import type { Published } from './draw-edits.ts';
+import { valueAt } from './edits.ts';
+import { type Send, isSuccess, sender } from './exchange.ts';
+import { type Seed, definitions, rootOf } from './seeds.ts';
+
+/** With these, the configurations that one case stores would decide about the requests of others. */
+const disabledPlugins = ['MutatingAdmissionWebhook', 'ValidatingAdmissionWebhook', 'ValidatingAdmissionPolicy'];
+
+/** Features of our API level that Kubernetes 1.34 has, but not by default. */
+const gates = [
+  'ContainerRestartRules',
+  'DRAConsumableCapacity',
+  'DRADeviceBindingConditions',
+  'DRADeviceTaints',
+  'DRAExtendedResource',
+  'DRAPartitionableDevices',
+  'DeploymentReplicaSetTerminatingReplicas',
+  'EnvFiles',
+  'HPAConfigurableTolerance',
+  'HostnameOverride',
+  'ImageVolume',
+  'MaxUnavailableStatefulSet',
+  'MutableCSINodeAllocatableCount',
+  'RelaxedServiceNameValidation',
+  'ResourceHealthStatus',
+  'StrictIPCIDRValidation',
+];
+
+export async function startRealServer(t: Teardown, seeds: readonly Seed[]): Promise<Send> {
+  const apiserver = [
+    `--disable-admission-plugins=${disabledPlugins.join(',')}`,
+    `--feature-gates=${gates.map((gate) => `${gate}=true`).join(',')}`,
+  ];
+  const { server, tls } = await startControlPlane(t, { store: 'real', apiserver: 'real', flags: { apiserver } });
+  const { send, close } = sender(server, tls);
+  t.teardown(close);
+  await prepare(send, seeds);
+  return send;
+}
+
+export async function startOurServer(t: Teardown, seeds: readonly Seed[]): Promise<Send> {
+  const identity = await selfSigned('CN=kubernetes-super-admin, O=system:masters');
+  const { key } = identity;
+  let aheadMs = 0;
+  const server = await startTestApiServer({
+    clientCa: identity.cert,
+    serviceAccounts: { issuers: ['https://kubernetes.default.svc.cluster.local'], keys: [key], signingKey: key },
+    serviceClusterIpRange: '10.96.0.0/12',
+    admissionPlugins: { enabled: [], disabled: disabledPlugins },
+    clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
+  });
+  const { send, close } = sender(server.url, { ...identity, ca: server.authority });
+  t.teardown(async () => {
+    close();
+    await server.stop();
+  });
+  await prepare(send, seeds);
+  return (request) => {
+    // A write that only renews a time shows when a second has passed.
+    if (request.method === 'PATCH' && !request.path.includes('dryRun')) aheadMs += 1000;
+    return send(request);
+  };
+}
+
+/** The condition that the API server's own controllers give these kinds last. */
+const lastConditions: Readonly<Record<string, string>> = {
+  CustomResourceDefinition: 'Established',
+  APIService: 'Available',
+  FlowSchema: 'Dangling',
+};
+
+async function prepare(send: Send, seeds: readonly Seed[]): Promise<void> {
+  const create = async (path: string, body: JsonObject): Promise<void> => {
+    const name = valueAt(body, ['metadata', 'name']) as string;
+    const answer = await send({ method: 'POST', path, body });
+    if (!isSuccess(answer)) throw new Error(`POST ${path}: ${JSON.stringify(answer.body)}`);
+    const wanted = lastConditions[body['kind'] as string];
+    if (wanted === undefined) return;
+    await until(`${name} has the condition ${wanted}`, async () => {
+      const { body: stored } = await send({ method: 'GET', path: `${path}/${name}` });
+      const conditions = (valueAt(stored, ['status', 'conditions']) ?? []) as readonly JsonObject[];
+      return conditions.some(({ type, reason }) => type === wanted && reason !== 'Installing');
+    });
+  };
+  await until('the namespace default exists', async () =>
+    isSuccess(await send({ method: 'GET', path: '/api/v1/namespaces/default' })),
+  );
+  await create('/api/v1/namespaces', { metadata: { name: 'apart' } });
+  await create('/api/v1/namespaces/default/serviceaccounts', { metadata: { name: 'default' } });
+  for (const definition of definitions)
+    await create(`${rootOf(definition.apiVersion)}/customresourcedefinitions`, definition);
+  for (const { object, versions, life } of seeds) {
+    const { status: _, ...wanted } = object;
+    if (life === 'standing') await create(versions[0]?.path ?? '', wanted);
+  }
+}
+
+/** Reads from the real server's OpenAPI documents which of the facts' fields it has, and their enums. */
+export async function publishedBy(send: Send, seeds: readonly Seed[]): Promise<Published> {
+  const schemas: Record<string, unknown> = {};
+  for (const apiVersion of new Set(seeds.map(({ object }) => object.apiVersion))) {
+    if (definitions.some(({ spec }) => apiVersion.startsWith(`${spec.group}/`))) continue;
+    await until(`the OpenAPI document of ${apiVersion} is served`, async () => {
+      const answer = await send({ method: 'GET', path: `/openapi/v3${rootOf(apiVersion)}` });
+      Object.assign(schemas, valueAt(answer.body, ['components', 'schemas']));
+      return isSuccess(answer);
+    });
+  }
+  return {
+    has: ({ name }, field) => !(name in schemas) || valueAt(schemas, [name, 'properties', field]) !== undefined,
+    choices({ name }, field) {
+      const schema = valueAt(schemas, [name, 'properties', field]);
+      return (valueAt(schema, ['enum']) ?? valueAt(schema, ['items', 'enum']) ?? []) as readonly string[];
+    },
+  };
+}
