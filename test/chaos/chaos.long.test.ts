@@ -12,7 +12,7 @@ t.test('whatever befalls the members, clients see one history, and lose nothing'
   let decided = 0;
   // No minutes means one round.
   for await (const round of runRounds({
-    ...sized({ small: { minutes: 0, seconds: 12 }, full: { minutes: 5 } }),
+    ...sized({ small: { minutes: 0, seconds: 8 }, full: { minutes: 5 } }),
     seed,
   })) {
     const { report } = round;

@@ -8,7 +8,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import type { Test } from 'tap';
 import { joinTests } from './joined-tests.ts';
-import { isLong, root } from './suites.ts';
+import { root } from './suites.ts';
 
 export type Command = readonly [program: string, ...args: string[]];
 
@@ -18,11 +18,11 @@ export type Command = readonly [program: string, ...args: string[]];
  */
 const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS'].flatMap((name) => ['-u', name]);
 
-/** Long simulations only compute, and Node 24 does that faster. All other tests run on the installed Node. */
+/** These packages only compute, and Node 24 does that faster. All other tests run on the installed Node, with these packages inside. */
 function nodeFor(source: string): string {
-  const isSimulation = isLong(source) && /^packages\/(simulator\/|controllers\/.*histories)/.test(source);
+  const onlyComputes = /^packages\/(api|cel|controllers|raft|scheduler|simulator)\//.test(source);
   const node24 = join(root, '.node/24/bin/node');
-  return isSimulation && existsSync(node24) ? node24 : process.execPath;
+  return onlyComputes && existsSync(node24) ? node24 : process.execPath;
 }
 
 /** Returns the path of the compiled test in the repository. */

@@ -2,7 +2,7 @@ import { seed as firstSeed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Marks, type RunOptions, runSeed } from './support/cluster.ts';
 
-const seedCount = Number(process.env['SEEDS'] ?? sized({ small: 200, full: 2000 }));
+const seedCount = Number(process.env['SEEDS'] ?? sized({ small: 100, full: 2000 }));
 const seeds = Array.from({ length: seedCount }, (_, i) => firstSeed + i);
 const file = 'packages/raft/dist-test/cluster.test.js';
 

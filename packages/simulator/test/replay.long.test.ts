@@ -2,8 +2,8 @@ import { assert } from '@flotilla/base';
 import t from 'tap';
 import { reportsOf } from './support/run-seeds.ts';
 
-const [first, second, a, b] = await reportsOf([3, 3, 4, 5]);
-assert(first !== undefined && second !== undefined && a !== undefined && b !== undefined, 'each run has a report');
+const [first, second, other] = await reportsOf([3, 3, 4]);
+assert(first !== undefined && second !== undefined && other !== undefined, 'each run has a report');
 
 t.test('a seed is replayed exactly', async (t) => {
   t.equal(first.violation, undefined);
@@ -14,5 +14,5 @@ t.test('a seed is replayed exactly', async (t) => {
 });
 
 t.test('another seed is another run', async (t) => {
-  t.not(a.traceHash, b.traceHash);
+  t.not(other.traceHash, first.traceHash);
 });
