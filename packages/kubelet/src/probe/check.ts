@@ -11,6 +11,8 @@ import {
 import { OperatingError, messageOf, sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import { connectService, grpc, healthService, openChannel } from '@flotilla/wire';
+import { expand } from '../pod/pod-spec.ts';
+import { execBudget } from '../pod/size-budget.ts';
 import { httpGet } from './http-get.ts';
 
 /** The means of reaching a container. */
@@ -52,12 +54,20 @@ export function hookRunner(options: CheckOptions): RunHook {
   };
 }
 
+/** As in Kubernetes, a probe expands the variables whose values stand in the spec, and a hook none. */
+function commandOf(command: readonly string[], { container, isHook }: CheckTarget): readonly string[] {
+  if (isHook === true) return command;
+  const variables = new Map((container.env ?? []).map(({ name, value = '' }) => [name, value]));
+  const spend = execBudget('probe arguments');
+  return command.map((word) => expand(word, variables, spend));
+}
+
 /** Runs the action of a probe once. Never rejects. */
 export async function check(action: Partial<Probe> & LifecycleHandler, target: CheckTarget): Promise<CheckResult> {
   try {
     if (action.httpGet) return await checkHttp(action.httpGet, target);
     if (action.tcpSocket) return await checkTcp(action.tcpSocket, target);
-    if (action.exec) return await checkExec(action.exec.command ?? [], target);
+    if (action.exec) return await checkExec(commandOf(action.exec.command ?? [], target), target);
     if (action.grpc) return await checkGrpc(action.grpc, target);
     return { success: false, message: 'the probe or hook has no handler' };
   } catch (error) {
