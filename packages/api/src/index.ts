@@ -320,3 +320,12 @@ export {
   selectedNodeAnnotation,
   storageClassOf,
 } from './volume/volume-match.ts';
+export {
+  type DockerHealthcheck,
+  type HealthcheckRequest,
+  type Probes,
+  dockerAnnotations,
+  healthcheckProbes,
+  secondsToBecomeHealthy,
+  withoutExpansion,
+} from './pod/docker-annotations.ts';

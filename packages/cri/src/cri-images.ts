@@ -23,6 +23,17 @@ export interface Image {
   readonly username: string;
   /** Exempt from image garbage collection. */
   readonly pinned: boolean;
+  /** Not in CRI. */
+  readonly healthcheck?: ImageHealthcheck | undefined;
+}
+
+/** Docker's HEALTHCHECK. 0 stands for the default. */
+export interface ImageHealthcheck {
+  readonly test: readonly string[];
+  readonly intervalSeconds: number;
+  readonly timeoutSeconds: number;
+  readonly startPeriodSeconds: number;
+  readonly retries: number;
 }
 
 /** Registry credentials: a username and password, or a token. */

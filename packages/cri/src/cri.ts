@@ -118,6 +118,8 @@ export interface Mount {
    * moment.
    */
   readonly is_sub_path?: boolean;
+  /** Not in CRI: if the volume is empty, it first gets what the container's image has at `container_path`. */
+  readonly fills_from_image?: boolean;
   /** Instead of `host_path`: an image that is present on the node, mounted read-only. */
   readonly image?: { readonly image: string };
   /** A directory of that image. Default: the whole image. */
@@ -161,6 +163,8 @@ export interface ContainerConfig {
     readonly security_context?: {
       /** Default: the image's user, even if `run_as_group` is set. */
       readonly run_as_user?: { readonly value: number };
+      /** Instead of `run_as_user`: `USER[:GROUP]`, looked up in the image. */
+      readonly run_as_username?: string;
       readonly run_as_group?: { readonly value: number };
       /** Supplementary groups. */
       readonly supplemental_groups?: readonly number[];

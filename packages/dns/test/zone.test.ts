@@ -83,6 +83,7 @@ function recordsOf(services: readonly ClusterService[]): ClusterRecords {
       objects.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name),
     slicesOf: (namespace, name) =>
       slices.filter(({ metadata }) => metadata.namespace === namespace && metadata.name === name),
+    aliased: () => [],
     servicesAt: (ip) => objects.filter(({ spec }) => spec.clusterIP === ip),
     slicesAt: (ip) => slices.filter(({ endpoints }) => endpoints.some(({ addresses }) => addresses.includes(ip))),
   };

@@ -114,6 +114,7 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       ...(isNumber && { uid: { value: Number(user) } }),
       username: isNumber ? '' : user,
       pinned: held.has(stored.id),
+      ...(stored.config.healthcheck && { healthcheck: stored.config.healthcheck }),
     };
     return { image, stored };
   };

@@ -1,5 +1,12 @@
 /** The objects from which DNS names are made: services, their endpoints and namespaces. Caches keep them up to date with the API server. */
-import { type EndpointSlice, type Service, endpointSlices, namespaces, services } from '@flotilla/api';
+import {
+  type EndpointSlice,
+  type Service,
+  dockerAnnotations,
+  endpointSlices,
+  namespaces,
+  services,
+} from '@flotilla/api';
 import { type ApiClient, createInformer, nameKey } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, markHandled } from '@flotilla/base';
 
@@ -9,6 +16,8 @@ export interface ClusterRecords {
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
   slicesOf(namespace: string, name: string): readonly EndpointSlice[];
+  /** The headless Services with an alias on a network, given as `ALIAS.NETWORK`. */
+  aliased(namespace: string, name: string): readonly Service[];
   /** The Services that own this address. */
   servicesAt(address: string): readonly Service[];
   /** The EndpointSlices that have an endpoint with this address. */
@@ -24,6 +33,7 @@ export interface FollowedRecords extends ClusterRecords {
 const serviceNameLabel = 'kubernetes.io/service-name';
 const byService = 'service';
 const byAddress = 'address';
+const byAlias = 'alias';
 
 export interface FollowOptions {
   readonly client: ApiClient;
@@ -35,7 +45,7 @@ export function followCluster(group: TaskGroup, { client, ...options }: FollowOp
   const spaces = createInformer(client, namespaces, options);
   const known = createInformer(client, services, {
     ...options,
-    indexers: { [byAddress]: ({ spec }) => spec.clusterIPs ?? [] },
+    indexers: { [byAddress]: ({ spec }) => spec.clusterIPs ?? [], [byAlias]: aliasesOf },
   });
   const slices = createInformer(client, endpointSlices, {
     ...options,
@@ -63,7 +73,13 @@ export function followCluster(group: TaskGroup, { client, ...options }: FollowOp
     hasNamespace: (name) => spaces.get(name) !== undefined,
     service: (namespace, name) => known.get(nameKey({ namespace, name })),
     slicesOf: (namespace, name) => slices.byIndex(byService, `${namespace}/${name}`),
+    aliased: (namespace, name) => known.byIndex(byAlias, `${namespace}/${name}`),
     servicesAt: (address) => known.byIndex(byAddress, address),
     slicesAt: (address) => slices.byIndex(byAddress, address),
   };
+}
+
+function aliasesOf({ metadata, spec }: Service): readonly string[] {
+  const aliases = spec.clusterIP === 'None' ? metadata.annotations?.[dockerAnnotations.aliases] : undefined;
+  return aliases?.split(',').map((alias) => `${metadata.namespace}/${alias}`) ?? [];
 }

@@ -6,6 +6,7 @@
  *     _http._tcp.web.shop.svc.cluster.local    its port of that name
  *     a-0.web.shop.svc.cluster.local           one endpoint of a service without an address
  *     10-244-0-3.shop.pod.cluster.local        a pod, by its address
+ *     my_db.a.b.2.shop.net.cluster.local       not in the specification: the services with an alias on one of 2 networks, a and b
  *     3.0.244.10.in-addr.arpa                  a reverse lookup
  */
 import { isIP } from 'node:net';
@@ -90,10 +91,11 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     const [first = '', namespace, name, ...rest] = labels;
     if (labels.length === 1 && first === 'dns-version') return text(question, version);
     if (first === 'dns' && labels.length <= 2) return nameServerAddress(namespace, question);
-    if (first !== 'svc' && first !== 'pod') return unknown;
+    if (first !== 'svc' && first !== 'pod' && first !== 'net') return unknown;
     if (namespace === undefined) return nothing;
     if (!records.hasNamespace(namespace)) return unknown;
     if (name === undefined) return nothing;
+    if (first === 'net') return aliased(namespace, [name, ...rest], question);
     if (first === 'pod') {
       const address = rest.length === 0 ? addressFromDashes(name) : undefined;
       return address === undefined ? unknown : addresses(question, [address]);
@@ -101,6 +103,16 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     const service = records.service(namespace, name);
     if (!service) return unknown;
     return rest.length === 0 ? whole(service, question) : part(service, rest, question);
+  }
+
+  /** @param labels below the namespace: `2`, `b`, `a`, `my_db` */
+  function aliased(namespace: string, [count, ...labels]: readonly string[], question: NameQuestion): Found {
+    const alias = labels.slice(Number(count)).reverse().join('.');
+    const services = labels
+      .slice(0, Number(count))
+      .flatMap((network) => records.aliased(namespace, `${alias}.${network}`));
+    const all = new Set(services.flatMap(placesOf).map(({ address }) => address));
+    return all.size === 0 ? unknown : addresses(question, [...all]);
   }
 
   function nameServerAddress(label: string | undefined, question: NameQuestion): Found {

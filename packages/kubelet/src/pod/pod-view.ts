@@ -1,5 +1,5 @@
 /** The runtime's state of one pod, newest first. Together with the pod it is all that a worker decides on. */
-import type { Container, ResourceRequirements } from '@flotilla/api';
+import type { Container, Probes, ResourceRequirements } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import type { ContainerState, PodSandboxStatus, RuntimeService } from '@flotilla/cri';
 import { containerNameLabel, podUidLabel } from './pod-identity.ts';
@@ -35,6 +35,8 @@ export interface ContainerView {
 export interface CreatedFrom {
   readonly image: string;
   readonly resources: ResourceRequirements;
+  /** The probes that come from the image. */
+  readonly probes?: Probes | undefined;
 }
 
 export interface PodView {
@@ -100,8 +102,11 @@ export function attemptsOf({ containers }: PodView, name: string): readonly Cont
 
 const annotation = 'flotilla.container.made-from';
 
-export function createdFromAnnotation({ image = '', resources = {} }: Container): Readonly<Record<string, string>> {
-  return { [annotation]: JSON.stringify({ image, resources }) };
+export function createdFromAnnotation(
+  { image = '', resources = {} }: Container,
+  probes?: Probes,
+): Readonly<Record<string, string>> {
+  return { [annotation]: JSON.stringify({ image, resources, probes }) };
 }
 
 /** Undefined for a container that an older kubelet created. */

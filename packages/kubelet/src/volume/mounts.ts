@@ -5,6 +5,7 @@ import type { Container, Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Mount, MountPropagation } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
+import { isFilledFromImage } from '../pod/docker-annotations.ts';
 import { expand } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import type { VolumePaths } from './pod-volumes.ts';
@@ -53,7 +54,13 @@ export function mountsOf(container: Container, { pod, volumes, volumeImages, var
       within === '' ? { host_path: directory } : { host_path: prepareSubPath(directory, within), is_sub_path: true };
     const propagation = propagations[mountPropagation];
     const readonly = readOnly || isReadOnly(pod, name);
-    return { container_path: mountPath, ...source, readonly, ...(propagation && { propagation }) };
+    return {
+      container_path: mountPath,
+      ...source,
+      readonly,
+      ...(propagation && { propagation }),
+      ...(isFilledFromImage(pod, name) && { fills_from_image: true }),
+    };
   });
   return mounts.sort((a, b) => depthOf(a) - depthOf(b));
 }

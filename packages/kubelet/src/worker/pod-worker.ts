@@ -355,8 +355,9 @@ export class PodWorker {
     const view = await readPodView(this.#options.runtime, this.identity.uid);
     const running = view.containers.filter(({ state }) => state === 'CONTAINER_RUNNING');
     prober.keep(new Set(running.map(({ id }) => id)));
-    for (const { id, name, sandboxId } of running) {
-      const container = containerOf(this.#pod, name);
+    for (const { id, name, sandboxId, createdFrom } of running) {
+      const own = containerOf(this.#pod, name);
+      const container = own && { ...own, ...createdFrom?.probes };
       const podAddress = view.sandboxes.find((sandbox) => sandbox.id === sandboxId)?.address ?? '';
       if (container && this.#state.name === 'running') prober.watch({ container, containerId: id, podAddress });
     }

@@ -1,7 +1,7 @@
 /** Parses an image's config, and applies its defaults to a container's config. */
 import { createHash } from 'node:crypto';
 import { OperatingError, isRecord } from '@flotilla/base';
-import type { ContainerConfig } from '@flotilla/cri';
+import type { ContainerConfig, Image } from '@flotilla/cri';
 import { type Accounts, resolveUser } from './image-user.ts';
 import { parseDocument, unusable } from './manifest.ts';
 
@@ -17,6 +17,7 @@ export interface ImageConfig {
   readonly volumes: readonly string[];
   /** E.g. `SIGQUIT`, or a number; empty for SIGTERM. */
   readonly stopSignal: string;
+  readonly healthcheck: Image['healthcheck'];
   /** Digests of the uncompressed layers, the lowest one first. */
   readonly diffIds: readonly string[];
 }
@@ -37,7 +38,23 @@ export function parseImageConfig(bytes: Uint8Array): ImageConfig {
     workingDirectory: text('WorkingDir'),
     volumes: Object.keys(isRecord(config['Volumes']) ? config['Volumes'] : {}),
     stopSignal: text('StopSignal'),
+    healthcheck: healthcheckOf(config['Healthcheck']),
     diffIds,
+  };
+}
+
+function healthcheckOf(check: unknown): Image['healthcheck'] {
+  if (!isRecord(check)) return undefined;
+  const number = (name: string, unit: number): number => {
+    const value = check[name];
+    return typeof value === 'number' && value > 0 ? Math.min(Math.ceil(value / unit), 1e6) : 0;
+  };
+  return {
+    test: textsOf(check['Test']),
+    intervalSeconds: number('Interval', 1e9),
+    timeoutSeconds: number('Timeout', 1e9),
+    startPeriodSeconds: number('StartPeriod', 1e9),
+    retries: number('Retries', 1),
   };
 }
 
@@ -66,10 +83,11 @@ export function applyImage(config: ContainerConfig, image: ImageConfig, accounts
   }
   const {
     run_as_user: asUser,
+    run_as_username: username = image.user,
     run_as_group: asGroup,
     supplemental_groups: pods,
   } = config.linux?.security_context ?? {};
-  const user = resolveUser({ image: image.user, uid: asUser?.value, gid: asGroup?.value }, accounts);
+  const user = resolveUser({ image: username, uid: asUser?.value, gid: asGroup?.value }, accounts);
   const variables = image.environment.map((variable) => {
     const equals = variable.indexOf('=');
     return {

@@ -74,6 +74,6 @@ function isNumber(text: string): boolean {
 function unknown(kind: string, name: string, file: string): OperatingError {
   return new OperatingError(
     'INVALID_CONTAINER',
-    `the image runs as ${kind} "${name}", which its /${file} does not have`,
+    `the container runs as ${kind} "${name}", which the image's /${file} does not have`,
   );
 }

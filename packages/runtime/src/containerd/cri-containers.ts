@@ -54,8 +54,8 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
   };
 
   const imageForUser = async ({ image, linux }: ContainerConfig): Promise<Image | undefined> => {
-    const { run_as_user: user, run_as_group: group } = linux?.security_context ?? {};
-    return group && !user ? (await images.imageStatus({ image })).image : undefined;
+    const { run_as_user: user, run_as_username: name, run_as_group: group } = linux?.security_context ?? {};
+    return group && !user && name === undefined ? (await images.imageStatus({ image })).image : undefined;
   };
 
   /**

@@ -120,6 +120,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
         ...(seccomp && { seccomp: seccompToWire(seccomp, seccompDirectory) }),
         ...(apparmor && { apparmor: profileToWire(apparmor) }),
         ...(userFrom && imageUserToWire(userFrom)),
+        ...(security.run_as_username !== undefined && { run_as_username: security.run_as_username }),
         ...(user && { run_as_user: user }),
         ...(group && { run_as_group: group }),
       },

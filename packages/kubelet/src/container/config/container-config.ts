@@ -1,6 +1,6 @@
 /** Converts a pod and its containers to CRI configs. */
 import { join } from 'node:path';
-import type { Container, Pod } from '@flotilla/api';
+import type { Container, Pod, Probes } from '@flotilla/api';
 import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
 import { containersOf, expand } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
@@ -61,6 +61,7 @@ export interface ContainerInput extends MountSources {
   readonly attempt: number;
   /** The runtime's reference to the pulled image. */
   readonly imageRef: string;
+  readonly imageProbes?: Probes | undefined;
   readonly machineMemoryBytes: number;
   readonly seccompDefault: boolean;
   /** Files that the kubelet mounts into every container, in addition to its volumes. */
@@ -84,7 +85,7 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     envs: [...variables].map(([key, value]) => ({ key, value })),
     mounts: [...mountsOf(container, input), ...ownMounts],
     labels: { ...podLabels(identityOf(pod)), [containerNameLabel]: container.name },
-    annotations: createdFromAnnotation(container),
+    annotations: createdFromAnnotation(container, input.imageProbes),
     log_path: join(container.name, `${attempt}.log`),
     stdin: container.stdin === true,
     stdin_once: container.stdinOnce === true,

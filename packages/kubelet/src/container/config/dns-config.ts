@@ -1,6 +1,7 @@
 /** Computes a pod's /etc/resolv.conf from its `dnsPolicy` and `dnsConfig`. */
 import type { Pod } from '@flotilla/api';
 import type { DNSConfig } from '@flotilla/cri';
+import { networkDomains } from '../../pod/docker-annotations.ts';
 
 export interface NodeDns {
   /** IP addresses of the cluster DNS. If empty, pods inherit the node's resolver settings. */
@@ -13,7 +14,8 @@ export interface NodeDns {
 
 const clusterOptions = ['ndots:5'];
 
-export function dnsConfigOf({ metadata, spec }: Pod, { clusterDns, clusterDomain, node }: NodeDns): DNSConfig {
+export function dnsConfigOf(pod: Pod, { clusterDns, clusterDomain, node }: NodeDns): DNSConfig {
+  const { metadata, spec } = pod;
   const { dnsPolicy = 'ClusterFirst', dnsConfig = {}, hostNetwork = false } = spec;
   const usesClusterDns = dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && !hostNetwork);
   const domains = [`${metadata.namespace}.svc.${clusterDomain}`, `svc.${clusterDomain}`, clusterDomain];
@@ -21,7 +23,11 @@ export function dnsConfigOf({ metadata, spec }: Pod, { clusterDns, clusterDomain
     dnsPolicy === 'None'
       ? { servers: [], searches: [], options: [] }
       : usesClusterDns && clusterDns.length > 0
-        ? { servers: clusterDns, searches: [...domains, ...node().searches], options: clusterOptions }
+        ? {
+            servers: clusterDns,
+            searches: [...networkDomains(pod, clusterDomain), ...domains, ...node().searches],
+            options: clusterOptions,
+          }
         : node();
   const own = (dnsConfig.options ?? []).map(({ name = '', value }) =>
     value === undefined ? name : `${name}:${value}`,

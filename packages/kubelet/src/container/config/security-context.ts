@@ -2,16 +2,18 @@
 import type { AppArmorProfile, Container, Pod, SeccompProfile } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, Image, SecurityProfile } from '@flotilla/cri';
+import { namedUserOf } from '../../pod/docker-annotations.ts';
 
 type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
 
 export function securityContextOf(
-  { spec }: Pod,
-  { securityContext }: Container,
+  pod: Pod,
+  container: Container,
   { seccompDefault }: { readonly seccompDefault: boolean },
 ): SecurityContext {
-  const ofPod = spec.securityContext ?? {};
-  const own = securityContext ?? {};
+  const ofPod = pod.spec.securityContext ?? {};
+  const own = container.securityContext ?? {};
+  const username = namedUserOf(pod, container);
   const user = own.runAsUser ?? ofPod.runAsUser;
   const group = own.runAsGroup ?? ofPod.runAsGroup;
   const seccomp = profileOf(
@@ -22,6 +24,7 @@ export function securityContextOf(
   const { supplementalGroups = [], fsGroup } = ofPod;
   return {
     ...(user !== undefined && { run_as_user: { value: user } }),
+    ...(username !== undefined && { run_as_username: username }),
     ...(group !== undefined && { run_as_group: { value: group } }),
     // The pod's volumes belong to this group.
     supplemental_groups: [...new Set([...supplementalGroups, ...(fsGroup === undefined ? [] : [fsGroup])])],

@@ -43,7 +43,9 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
   return {
     begin: [
       ...config.mounts.flatMap(mountImageVolume),
-      ...(image ? [mountImage(directory, image)] : mountMachineRoot(directory, context)),
+      ...(image
+        ? [mountImage(directory, image), ...config.mounts.flatMap(fillVolume)]
+        : mountMachineRoot(directory, context)),
       ...mountDev(context, options),
       ...(config.tty === true ? mountConsole(join(directory, 'root'), config, options) : []),
     ],
@@ -86,13 +88,21 @@ export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): 
   return propagation !== 'PROPAGATION_PRIVATE';
 }
 
-function mountVolume(mount: Mount): Step {
-  const { host_path: hostPath, container_path: containerPath, is_sub_path: isSubPath = false } = mount;
+function fillVolume(mount: Mount): Step[] {
+  return mount.fills_from_image === true ? [['fill_volume', sourceOf(mount), join('/', mount.container_path)]] : [];
+}
+
+function sourceOf({ host_path: hostPath, is_sub_path: isSubPath = false }: Mount): string {
   // The kubelet has resolved a subPath. If it has a symlink now, a container put it there, and the step fails.
   if (!isSubPath && !existsSync(hostPath)) {
     throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} does not exist`);
   }
-  const source = isSubPath ? hostPath : realpathSync(hostPath);
+  return isSubPath ? hostPath : realpathSync(hostPath);
+}
+
+function mountVolume(mount: Mount): Step {
+  const { host_path: hostPath, container_path: containerPath } = mount;
+  const source = sourceOf(mount);
   if (sharesWithMachine(mount)) {
     if (mountOf(source)?.isShared === true)
       return ['mount_shared', source, containerPath, volumeOptions(source, mount)];

@@ -11,6 +11,7 @@ export type Step = readonly [subroutine: string, ...args: readonly (string | num
 
 const scripts = {
   mounts: readScript(new URL('./init-mounts.pl', import.meta.url)),
+  fill: readScript(new URL('./init-fill.pl', import.meta.url)),
   terminal: readScript(new URL('./init-terminal.pl', import.meta.url)),
   process: readScript(new URL('./init-process.pl', import.meta.url)),
 };
@@ -44,6 +45,7 @@ export function initArguments(steps: readonly Step[]): string[] {
   const uses = (subroutine: string): boolean => steps.some(([name]) => name === subroutine);
   const script = [
     uses('enter_root') ? scripts.mounts : '',
+    uses('fill_volume') ? scripts.fill : '',
     uses('continue_on_terminal') ? scripts.terminal : '',
     scripts.process,
   ].join('');

@@ -1,0 +1,72 @@
+/**
+ * Annotations that ask for what Docker does and a pod's spec can't say, because only the node knows the image. The add-on `compose`
+ * writes them; the kubelet and the cluster DNS read them.
+ */
+import type { Container } from '../object.ts';
+
+export const dockerAnnotations = {
+  /** On a pod: `USER[:GROUP]` with names from the image, for the containers without `runAsUser`. */
+  user: 'flotilla.dev/user',
+  /** On a pod: a `HealthcheckRequest` as JSON. Containers without probes get those of their image's HEALTHCHECK. */
+  healthcheck: 'flotilla.dev/healthcheck',
+  /** On a pod: names of claim and emptyDir volumes, with commas. An empty one is filled with what the image has at its mount path. */
+  fillVolumes: 'flotilla.dev/fill-volumes',
+  /** On a pod: names of networks, with commas. The pod resolves the aliases on these networks of its namespace. */
+  networks: 'flotilla.dev/networks',
+  /** On a headless Service: `ALIAS.NETWORK`, with commas. */
+  aliases: 'flotilla.dev/aliases',
+} as const;
+
+/** A field that is absent or 0 has Docker's default. */
+export interface DockerHealthcheck {
+  /** `['CMD', …]`, `['CMD-SHELL', script]` or `['NONE']`. */
+  readonly test?: readonly string[] | undefined;
+  /** Default: 30. */
+  readonly intervalSeconds?: number | undefined;
+  /** Default: 30. */
+  readonly timeoutSeconds?: number | undefined;
+  /** Default: 3. */
+  readonly retries?: number | undefined;
+  /** Default: 0. */
+  readonly startPeriodSeconds?: number | undefined;
+}
+
+export interface HealthcheckRequest extends DockerHealthcheck {
+  /** Whether an unhealthy container is restarted. Default: it is only not ready. */
+  readonly restarts?: boolean | undefined;
+}
+
+export type Probes = Pick<Container, 'startupProbe' | 'livenessProbe' | 'readinessProbe'>;
+
+/** Docker's `start_interval`. */
+const startIntervalSeconds = 5;
+
+export function healthcheckProbes(check: HealthcheckRequest): Probes {
+  const [type, ...words] = check.test ?? [];
+  if (type !== 'CMD' && type !== 'CMD-SHELL') return {};
+  const command = (type === 'CMD' ? words : ['/bin/sh', '-c', words.join(' ')]).map(withoutExpansion);
+  const probe = {
+    exec: { command },
+    periodSeconds: check.intervalSeconds || 30,
+    timeoutSeconds: check.timeoutSeconds || 30,
+    failureThreshold: check.retries || 3,
+  };
+  if (check.restarts !== true) return { readinessProbe: probe };
+  const periodSeconds = Math.min(probe.periodSeconds, startIntervalSeconds);
+  const failureThreshold = Math.ceil(secondsToBecomeHealthy(check) / periodSeconds);
+  return { startupProbe: { ...probe, periodSeconds, failureThreshold }, livenessProbe: probe };
+}
+
+/** The time after its start at which a container whose checks all fail is unhealthy. */
+export function secondsToBecomeHealthy({
+  startPeriodSeconds = 0,
+  retries,
+  intervalSeconds,
+}: DockerHealthcheck): number {
+  return startPeriodSeconds + (retries || 3) * (intervalSeconds || 30);
+}
+
+/** Escapes a command, argument or variable, so that the kubelet does not expand `$(NAME)` in it. */
+export function withoutExpansion(text: string): string {
+  return text.replaceAll('$', () => '$$');
+}

@@ -1,0 +1,66 @@
+/** Reads the annotations by which a pod asks for Docker's treatment of its image (`dockerAnnotations`). */
+import { type Container, type Pod, type Probes, dockerAnnotations, healthcheckProbes } from '@flotilla/api';
+import { OperatingError, isRecord } from '@flotilla/base';
+import type { Image } from '@flotilla/cri';
+
+function listOf({ metadata }: Pod, annotation: string): readonly string[] {
+  return metadata.annotations?.[annotation]?.split(',') ?? [];
+}
+
+/** A user who is not sure to be other than root must not get past `runAsNonRoot`, so that setting wins, as `runAsUser` does. */
+export function namedUserOf({ metadata, spec }: Pod, { securityContext }: Container): string | undefined {
+  const { runAsUser, runAsNonRoot } = { ...spec.securityContext, ...securityContext };
+  return runAsUser === undefined && runAsNonRoot !== true
+    ? metadata.annotations?.[dockerAnnotations.user] || undefined
+    : undefined;
+}
+
+/** Filling writes, so it never applies to a directory of the host or a read-only claim. */
+export function isFilledFromImage(pod: Pod, name: string): boolean {
+  const { emptyDir, persistentVolumeClaim: claim } = pod.spec.volumes?.find((volume) => volume.name === name) ?? {};
+  const isWritable = emptyDir !== undefined || (claim !== undefined && claim.readOnly !== true);
+  return isWritable && listOf(pod, dockerAnnotations.fillVolumes).includes(name);
+}
+
+/** The domain in which the cluster DNS has the aliases on the pod's networks: `front.back.2.shop.net.cluster.local`. */
+export function networkDomains(pod: Pod, clusterDomain: string): readonly string[] {
+  const names = listOf(pod, dockerAnnotations.networks).filter((name) => /^[a-z][-a-z0-9]{0,62}$/.test(name));
+  const domain = [...names, names.length, pod.metadata.namespace, 'net', clusterDomain].join('.');
+  return names.length === 0 || domain.length > 253 ? [] : [domain];
+}
+
+/**
+ * The probes of the image's HEALTHCHECK, if the pod asks for them and the container has none.
+ * @throws OperatingError `CONTAINER_CONFIG`
+ */
+export function imageProbesOf(pod: Pod, container: Container, image: Image | undefined): Probes | undefined {
+  const text = pod.metadata.annotations?.[dockerAnnotations.healthcheck];
+  const check = image?.healthcheck;
+  if (text === undefined || !check || (container.startupProbe ?? container.livenessProbe ?? container.readinessProbe))
+    return undefined;
+  const asked = requestOf(text);
+  const setting = (name: Exclude<keyof typeof check, 'test'>): number => {
+    const value = asked[name];
+    return typeof value === 'number' && value > 0 ? Math.ceil(value) : check[name];
+  };
+  return healthcheckProbes({
+    test: check.test,
+    intervalSeconds: setting('intervalSeconds'),
+    timeoutSeconds: setting('timeoutSeconds'),
+    startPeriodSeconds: setting('startPeriodSeconds'),
+    retries: setting('retries'),
+    restarts: asked['restarts'] === true,
+  });
+}
+
+function requestOf(text: string): Readonly<Record<string, unknown>> {
+  const problem = `the annotation ${dockerAnnotations.healthcheck} must be a JSON object`;
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (error) {
+    throw new OperatingError('CONTAINER_CONFIG', problem, { cause: error });
+  }
+  if (isRecord(value)) return value;
+  throw new OperatingError('CONTAINER_CONFIG', problem);
+}

@@ -1,0 +1,82 @@
+# The step that fills an empty volume with what the image has at its mount path, as Docker does (see init.ts).
+#
+# Other containers may change the volume meanwhile. So the copy is made in a chroot, before /proc is mounted: no symlink leads out of it.
+
+# Marks a volume that is being filled. Another replica waits for its lock, and a start after a crash copies again.
+my $filling = '.flotilla-filling';
+
+sub names_in {
+  opendir my $directory, $_[0] or die "failed to list $_[0]: $!\n";
+  grep { $_ ne '.' && $_ ne '..' } readdir $directory;
+}
+
+# Files lose setuid and setgid: the volume lies on the host.
+sub copy_attributes {
+  my ($from, $to) = @_;
+  my ($mode, $uid, $gid, $accessed, $modified) = (lstat $from)[2, 4, 5, 8, 9];
+  my $kept = -d _ ? 07777 : 0777;
+  # A file system may not have owners, and then its files are open to all.
+  chown $uid, $gid, $to;
+  chmod $mode & $kept, $to;
+  utime $accessed, $modified, $to;
+}
+
+# Devices, pipes and sockets are left out.
+sub copy_tree {
+  my ($from, $to) = @_;
+  for my $name (names_in($from)) {
+    my ($source, $target) = ("$from/$name", "$to/$name");
+    lstat $source or die "failed to read $source: $!\n";
+    if (-l _) {
+      symlink readlink $source, $target or $! == 17 or die "failed to create $target: $!\n";
+    } elsif (-d _) {
+      mkdir $target, 0700 or $! == 17 or die "failed to create $target: $!\n";
+      copy_tree($source, $target);
+      copy_attributes($source, $target);
+    } elsif (-f _) {
+      sysopen my $in, $source, 0 or die "failed to read $source: $!\n";
+      unlink $target;
+      # O_WRONLY | O_CREAT | O_EXCL
+      sysopen my $out, $target, 0301, 0600 or die "failed to create $target: $!\n";
+      while (sysread($in, my $bytes, 1 << 20) // die "failed to read $source: $!\n") {
+        print $out $bytes or die "failed to write $target: $!\n";
+      }
+      close $out or die "failed to write $target: $!\n";
+      copy_attributes($source, $target);
+    }
+  }
+}
+
+# The working directory is the image's, which the volume covers.
+sub fill_if_empty {
+  my ($volume) = @_;
+  my @names = grep { $_ ne 'lost+found' } names_in($volume);
+  return if @names && !grep { $_ eq $filling } @names;
+  # O_RDWR | O_CREAT, and LOCK_EX
+  sysopen my $mark, "$volume/$filling", 0102 | constant('O_NOFOLLOW'), 0600 or die "failed to fill $volume: $!\n";
+  flock $mark, 2 or die "failed to lock $volume: $!\n";
+  return unless (stat $mark)[3];
+  copy_tree('.', $volume);
+  unlink "$volume/$filling";
+  copy_attributes('.', $volume);
+}
+
+sub fill_volume {
+  my ($source, $path) = @_;
+  opendir my $top, '/' and opendir my $previous, '.' or die "opendir: $!\n";
+  my $in_root = sub {
+    chroot 'root' and chdir '/' or die "chroot: $!\n";
+    my $result = $_[0]->();
+    chdir $top and chroot '.' and chdir $previous or die "chroot: $!\n";
+    $result;
+  };
+  my $image = $in_root->(sub { my $opened; opendir($opened, $path) ? $opened : undef }) or return;
+  -d $source or return;
+  mount_bind($source, $path, 'nodev');
+  $in_root->(sub {
+    chdir $image or die "chdir: $!\n";
+    fill_if_empty($path);
+    # MNT_DETACH
+    call('umount2', $path, 2);
+  });
+}
