@@ -3,7 +3,8 @@ import { hostname, machine } from 'node:os';
 import type { Service } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type Ipv4Range, OperatingError, ipv4Number, ipv4Text, parseIpv4Range } from '@flotilla/base';
-import type { CloudProvider, Instances, LoadBalancers } from './provider.ts';
+import { sharedAddressBalancers } from './node-ports.ts';
+import type { CloudProvider, ClusterView, Instances, LoadBalancers } from './provider.ts';
 
 const instances: Instances = {
   describe: ({ metadata }) =>
@@ -19,7 +20,25 @@ const instances: Instances = {
 export function localCloud(loadBalancerRange: string): CloudProvider {
   const range = parseIpv4Range(loadBalancerRange);
   if (!range) throw new OperatingError('INVALID_OPTIONS', `"${loadBalancerRange}" is not an IPv4 CIDR`);
-  return { instances, loadBalancers: ({ services }) => localLoadBalancers(range, services) };
+  return { instances, loadBalancers: (cluster) => withLocalhost(localLoadBalancers(range, cluster.services), cluster) };
+}
+
+/** All Services with this `loadBalancerIP` share it, each with ports of its own. */
+const localhost = '127.0.0.1';
+
+function withLocalhost(own: LoadBalancers, cluster: ClusterView): LoadBalancers {
+  const shared = sharedAddressBalancers(cluster, { reservedPorts: [], ipMode: 'VIP', addressesOf: () => [localhost] });
+  return {
+    list: async (signal) => [...(await own.list(signal)), ...(await shared.list(signal))],
+    async ensure(service, nodes, signal) {
+      const [used, other] = service.spec.loadBalancerIP === localhost ? [shared, own] : [own, shared];
+      await other.remove(keyOf(service), signal);
+      return await used.ensure(service, nodes, signal);
+    },
+    async remove(key, signal) {
+      for (const balancers of [own, shared]) await balancers.remove(key, signal);
+    },
+  };
 }
 
 /**
@@ -35,7 +54,8 @@ function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]
     async ensure(service) {
       const key = keyOf(service);
       const { loadBalancerIP: wanted = '' } = service.spec;
-      const fits = (ip: string | undefined): ip is string => ip !== undefined && (wanted === '' || ip === wanted);
+      const fits = (ip: string | undefined): ip is string =>
+        ip !== undefined && (wanted === '' ? ip !== localhost : ip === wanted);
       if (addressesOf(service).some(fits)) return service.status?.loadBalancer?.ingress ?? [];
       const known = given.get(key);
       const taken = new Set([...given.values(), ...services().flatMap(addressesOf)]);

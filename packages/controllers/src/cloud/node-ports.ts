@@ -9,10 +9,28 @@ import type { CloudProvider, ClusterView, LoadBalancers } from './provider.ts';
 
 /** @param reservedPorts ports that no Service gets, such as `6443/TCP` */
 export function nodePortsCloud(reservedPorts: readonly string[]): CloudProvider {
-  return { loadBalancers: (cluster) => nodeLoadBalancers(reservedPorts, cluster) };
+  // In mode VIP, every proxy would also catch its own machine's traffic to these ports of the other nodes.
+  return {
+    loadBalancers: (cluster) =>
+      sharedAddressBalancers(cluster, {
+        reservedPorts,
+        ipMode: 'Proxy',
+        addressesOf: (service, nodes) => addressesFor(service, servingNodes(service, nodes, cluster.slicesOf(service))),
+      }),
+  };
 }
 
-function nodeLoadBalancers(reservedPorts: readonly string[], { services, slicesOf }: ClusterView): LoadBalancers {
+interface SharedAddresses {
+  readonly reservedPorts: readonly string[];
+  readonly ipMode: 'Proxy' | 'VIP';
+  readonly addressesOf: (service: Service, nodes: readonly Node[]) => readonly string[];
+}
+
+/** Load balancers that share their addresses, and so must not share a port. */
+export function sharedAddressBalancers(
+  { services }: ClusterView,
+  { reservedPorts, ipMode, addressesOf }: SharedAddresses,
+): LoadBalancers {
   /** Service → the ports that it got in this term; its status may not show them yet. */
   const given = new Map<string, readonly string[]>();
   const heldBy = (service: Service): readonly string[] => {
@@ -34,10 +52,9 @@ function nodeLoadBalancers(reservedPorts: readonly string[], { services, slicesO
         const holder = services().find((other) => keyOf(other) !== keyOf(service) && heldBy(other).includes(port));
         if (holder) throw portTaken(port, `Service ${keyOf(holder)}`);
       }
-      const addresses = addressesFor(service, servingNodes(service, nodes, slicesOf(service)));
+      const addresses = addressesOf(service, nodes);
       given.set(keyOf(service), ports.map(portName));
-      // In mode VIP, every proxy would also catch its own machine's traffic to these ports of the other nodes.
-      return addresses.map((ip) => ({ ip, ipMode: 'Proxy', ports }));
+      return addresses.map((ip) => ({ ip, ipMode, ports }));
     },
     async remove(key) {
       given.delete(key);
