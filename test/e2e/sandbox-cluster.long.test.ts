@@ -8,6 +8,7 @@ import { missingTools } from './support/tools.ts';
 import { startRefusingProxy, testFailedPulls } from './workloads/failed-pulls.ts';
 import { imageTools, testImages } from './workloads/images.ts';
 import { startMirror, testMirror } from './workloads/mirror.ts';
+import { testStackServices } from './workloads/stack-services.ts';
 import { testStorage } from './workloads/storage.ts';
 
 const trial = await trySandbox();
@@ -33,6 +34,7 @@ t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
       testImages(t, await cluster.createNamespace('images')),
     ),
     t.test('`images.registries` names a mirror', async (t) => testMirror(t, await cluster.createNamespace('mirror'))),
+    t.test('StackServices', async (t) => testStackServices(t, await cluster.createNamespace('stack'))),
     t.test('images that are not pulled', async (t) =>
       testFailedPulls(t, await cluster.createNamespace('pulls'), proxy),
     ),

@@ -61,10 +61,12 @@ export interface MemoryServerOptions {
   readonly randomness?: Randomness;
   /** With `false`, objects are stored without `managedFields`, which halves the cost of a write. Default: true. */
   readonly keepsManagers?: boolean;
+  /** Custom kinds to serve beside the built-in ones. Default: none. */
+  readonly customKinds?: readonly Kind[];
 }
 
 export function createMemoryServer(options: MemoryServerOptions = {}): MemoryServer {
-  const { clock = systemClock, randomness = systemRandomness, keepsManagers = true } = options;
+  const { clock = systemClock, randomness = systemRandomness, keepsManagers = true, customKinds = [] } = options;
   const history = createHistory();
   const elections = createMemoryElections({ clock, tick: history.tick, revision: () => history.revision });
   const server: MemoryServer = {
@@ -73,7 +75,7 @@ export function createMemoryServer(options: MemoryServerOptions = {}): MemorySer
     intercept: () => undefined,
     interceptAnswer: () => undefined,
     client({ elections: withElections = true } = {}) {
-      const transport = transportTo(server, { clock, randomness, keepsManagers });
+      const transport = transportTo(server, { clock, randomness, keepsManagers, customKinds });
       return clientOver(withElections ? { ...transport, elections } : transport, {
         fieldManager: 'test',
         fence: undefined,
@@ -90,7 +92,7 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
   const begin = async (verb: MemoryVerb, ref: ResourceRef, body?: unknown): Promise<Target> => {
     if (isClosed) throw new OperatingError(apiUnreachable, 'the client is closed');
     await server.intercept({ verb, ref, body });
-    return targetOf(ref);
+    return targetOf(ref, dependencies.customKinds);
   };
   const change = async (
     call: MemoryCall,
@@ -179,8 +181,12 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
 
 const success = { kind: 'Status', apiVersion: 'v1', status: 'Success' };
 
-function targetOf(ref: ResourceRef): Target {
-  const kind = builtinKinds.byResource(ref);
+function targetOf(ref: ResourceRef, customKinds: readonly Kind[]): Target {
+  const kind =
+    builtinKinds.byResource(ref) ??
+    customKinds.find(
+      ({ group, version, plural }) => group === ref.group && version === ref.version && plural === ref.resource,
+    );
   if (!kind) throw unknownResource();
   return { kind, namespace: ref.namespace ?? '', name: ref.name ?? '' };
 }

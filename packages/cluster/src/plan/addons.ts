@@ -6,6 +6,7 @@ import type { AddonSwitch } from '@flotilla/api';
 import * as dataPlane from './data-plane.ts';
 import { type CatalogEntry, entry } from './entry.ts';
 import * as gateway from './gateway.ts';
+import * as server from './server.ts';
 
 export interface Addon extends AddonSwitch {
   /** Its line in `flotilla addons list`. */
@@ -15,6 +16,21 @@ export interface Addon extends AddonSwitch {
 }
 
 export const addons: readonly Addon[] = [
+  {
+    name: 'compose',
+    isOffByDefault: true,
+    summary: 'StackServices, for `flotilla compose` and `flotilla docker-env`',
+    components: [
+      entry({
+        kind: 'compose',
+        restartsOnRenewal: true,
+        group: 'control-plane',
+        load: async () => (await import('../components/compose.ts')).compose,
+        identities: () => [server.composeIdentity],
+        plan: server.planCompose,
+      }),
+    ],
+  },
   { name: 'dashboard', summary: 'the web dashboard' },
   {
     name: 'ingress',

@@ -2,12 +2,13 @@
 import type { apiServer } from '../components/apiserver.ts';
 import type { brain } from '../components/brain.ts';
 import type { OptionsOf } from '../components/component.ts';
+import type { ComposeOptions } from '../components/compose.ts';
 import type { controllers } from '../components/controllers.ts';
 import type { JoinObjectsOptions } from '../components/join-objects.ts';
 import type { scheduler } from '../components/scheduler.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
-import { type ClusterSpec, type StoreTlsFiles, gateway } from '../spec.ts';
+import { type ClusterSpec, type StoreTlsFiles, gateway, loopback } from '../spec.ts';
 import { secureApiServerOptions, secureControllersOptions } from '../trust/options.ts';
 import { hostControllersOptions } from './data-plane.ts';
 import {
@@ -233,6 +234,24 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
     ...(machine.host && secureControllersOptions(state, spec.controllers)),
   };
   return [{ ...serverClient(spec), name, options }];
+}
+
+export const composeIdentity: Identity = { id: 'compose', user: 'flotilla:compose' };
+
+export function planCompose(input: PlanInput): readonly Planned<ComposeOptions>[] {
+  const { spec, machine } = input;
+  if (!(machine.gateway ?? (machine.host && machine.server))) return [];
+  const options: ComposeOptions = {
+    kubeconfig: kubeconfigOf(input, composeIdentity),
+    userName: composeIdentity.user,
+    identity: machine.name,
+    leaseTtlSeconds: spec.timings.electionTtlSeconds,
+    host: machine.gateway && {
+      address: loopback,
+      gateway: spec.runtime?.type === 'sandbox' ? gateway.host : undefined,
+    },
+  };
+  return [{ options, waitsFor: ['admin', 'apiserver', 'api-load-balancer'] }];
 }
 
 export function planJoinObjects(input: PlanInput): readonly Planned<JoinObjectsOptions>[] {

@@ -149,6 +149,7 @@ const spec = objectOf<StackServiceSpec>(
 
 const status = objectOf<StackServiceStatus>({
   observedGeneration: bytes,
+  acceptedGeneration: bytes,
   phase: text,
   message: text,
   replicas: objectOf<types.ReplicaCounts>({ desired: count, running: count, ready: count, completed: count }),

@@ -4,6 +4,14 @@ import { createHash } from 'node:crypto';
 /** On the pods and all other objects of a StackService: its name. */
 export const serviceLabel = 'compose.flotilla.dev/service';
 
+/** On pods and workloads: a hash of what they run. */
+export const revisionLabel = 'compose.flotilla.dev/revision';
+
+/** On the pods that are attached to the network. */
+export function networkLabel(network: string): string {
+  return `network.compose.flotilla.dev/${network}`;
+}
+
 /** Leaves room for the suffixes of Jobs and Services within a DNS label. */
 export const nameMaxLength = 40;
 

@@ -4,7 +4,7 @@
  *
  * All names of objects mean objects in the StackService's own namespace.
  */
-import type { KubeObject, StringMap } from '@flotilla/api';
+import type { DockerHealthcheck, KubeObject, StringMap } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 
 export const stackServices: ResourceType<StackService> & { readonly apiVersion: string } = {
@@ -16,7 +16,7 @@ export const stackServices: ResourceType<StackService> & { readonly apiVersion: 
   namespaced: true,
 };
 
-/** Its name is one that `objectNameOf` returns. Its workload, its headless Service and its pods' only container have the same name. */
+/** Its name is one that `objectNameOf` returns. Its headless Service and its pods' only container have the same name. */
 export interface StackService extends KubeObject {
   readonly spec: StackServiceSpec;
   readonly status?: StackServiceStatus | undefined;
@@ -59,7 +59,7 @@ export interface Task {
   readonly groups?: readonly number[] | undefined;
   /** A DNS label. Default: the pod's name. */
   readonly hostname?: string | undefined;
-  /** They become annotations of the pods. */
+  /** Those whose keys Kubernetes allows become annotations of the pods. */
   readonly labels?: StringMap | undefined;
   readonly tty?: boolean | undefined;
   readonly stdin?: boolean | undefined;
@@ -119,21 +119,11 @@ export interface FileMount {
   readonly mode?: number | undefined;
 }
 
-export interface Healthcheck {
-  /** `['CMD', …]`, `['CMD-SHELL', script]` or `['NONE']`. Default: the image's, as for each other field. */
-  readonly test?: readonly string[] | undefined;
-  /** Default: 30. */
-  readonly intervalSeconds?: number | undefined;
-  /** Default: 30. */
-  readonly timeoutSeconds?: number | undefined;
-  /** Default: 3. */
-  readonly retries?: number | undefined;
-  /** Default: 0. */
-  readonly startPeriodSeconds?: number | undefined;
-}
+/** A field that is absent has the image's value, if `test` is absent too. */
+export type Healthcheck = DockerHealthcheck;
 
 export interface RestartPolicy {
-  /** Default: `any`, and for jobs `on-failure`. With the other two the workload is a Job, whose replicas are all replaced at once. */
+  /** Default: `any`, and for jobs `on-failure`. With the other two each replica is a Job, and an update replaces all at once. */
   readonly condition?: 'any' | 'on-failure' | 'none' | undefined;
   /** For `on-failure`. Default: no limit. */
   readonly maxAttempts?: number | undefined;
@@ -208,8 +198,10 @@ export interface StackServiceStatus {
   readonly replicas?: ReplicaCounts | undefined;
   /** The ports of the spec, each with its `published` number. */
   readonly ports?: readonly PublishedPort[] | undefined;
-  /** The last update. Absent until the task has changed once. */
+  /** The update that the last change of the spec began. Absent if that replaced no replica. */
   readonly update?: UpdateStatus | undefined;
+  /** The generation whose spec last became the current one. */
+  readonly acceptedGeneration?: number | undefined;
   /** What runs. It differs from `spec` while a change waits for dependencies, and after a rollback: the controller never writes `spec`. */
   readonly currentSpec?: StackServiceSpec | undefined;
   /** What ran before that. */

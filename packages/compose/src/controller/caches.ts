@@ -1,0 +1,120 @@
+/** The caches of the controller, and the view of one StackService that its plans get. */
+import {
+  type KubeObject,
+  type Service,
+  daemonSets,
+  deployments,
+  events,
+  isControlledBy,
+  jobs,
+  networkPolicies,
+  nodes,
+  pods,
+  services,
+} from '@flotilla/api';
+import {
+  type ApiClient,
+  type Informer,
+  type InformerOptions,
+  type ResourceType,
+  createInformer,
+  keyOf,
+  nameKey,
+  withoutManagedFields,
+} from '@flotilla/api-client';
+import type { Clock, Logger } from '@flotilla/base';
+import { managerLabel } from '../plan/placement.ts';
+import type { PlanInput } from '../plan/plan.ts';
+import type { LocalHost } from '../plan/subject.ts';
+import { serviceLabel } from '../stack-service/names.ts';
+import { type StackService, stackServices } from '../stack-service/stack-service.ts';
+
+export type Caches = ReturnType<typeof createCaches>;
+
+const byService = 'service';
+export const byDependency = 'dependency';
+export const byPort = 'port';
+const byObject = 'object';
+
+/** The key of the StackService that an object is part of. */
+export function serviceKeyOf({ metadata }: KubeObject): string {
+  return nameKey({ namespace: metadata.namespace, name: metadata.labels?.[serviceLabel] ?? '' });
+}
+
+export function balancedPorts({ spec }: Service): readonly string[] {
+  return spec.type === 'LoadBalancer' ? (spec.ports ?? []).map(({ port, protocol }) => `${port}/${protocol}`) : [];
+}
+
+export function createCaches(client: ApiClient, common: { readonly clock: Clock; readonly logger: Logger }) {
+  const informer = <T extends KubeObject>(type: ResourceType<T>, options: InformerOptions<T> = {}): Informer<T> =>
+    createInformer(client, type, { ...common, transform: withoutManagedFields, ...options });
+  const parts = <T extends KubeObject>(
+    type: ResourceType<T>,
+    indexers: InformerOptions<T>['indexers'] = {},
+  ): Informer<T> =>
+    informer(type, {
+      labelSelector: serviceLabel,
+      indexers: { ...indexers, [byService]: (object) => [serviceKeyOf(object)] },
+    });
+  const dependenciesOf = ({ metadata: { namespace }, spec }: StackService): readonly string[] =>
+    (spec.dependsOn ?? []).map(({ service }) => nameKey({ namespace, name: service }));
+  return {
+    stackServices: informer(stackServices, { indexers: { [byDependency]: dependenciesOf } }),
+    nodes: informer(nodes, { transform: (node) => ({ ...withoutManagedFields(node), status: undefined }) }),
+    events: informer(events, {
+      fieldSelector: 'reason=FailedCreate',
+      indexers: { [byObject]: ({ involvedObject }) => [involvedObject.uid ?? ''] },
+    }),
+    pods: parts(pods),
+    /** The kinds that the controller writes, by name. */
+    owned: {
+      NetworkPolicy: parts(networkPolicies),
+      Service: parts(services, { [byPort]: balancedPorts }),
+      Deployment: parts(deployments),
+      DaemonSet: parts(daemonSets),
+      Job: parts(jobs),
+    },
+  };
+}
+
+export function ownedBy<T extends KubeObject>(informer: Informer<T>, service: StackService): readonly T[] {
+  return informer.byIndex(byService, keyOf(service)).filter((object) => isControlledBy(object, service));
+}
+
+export function observe(
+  caches: Caches,
+  service: StackService,
+  { host, nowMs }: { readonly host: LocalHost | undefined; readonly nowMs: number },
+): PlanInput {
+  const { owned } = caches;
+  const workloads = [
+    ...ownedBy(owned.Deployment, service),
+    ...ownedBy(owned.DaemonSet, service),
+    ...ownedBy(owned.Job, service),
+  ];
+  const own = ownedBy(owned.Service, service);
+  const all = caches.nodes.list();
+  // A load balancer keeps its status while it asks for a port that it does not get.
+  const hasPort = ({ status }: Service, port: string): boolean => {
+    const [first] = status?.loadBalancer?.ingress ?? [];
+    return first?.ports?.some((one) => `${one.port}/${one.protocol}` === port) ?? false;
+  };
+  return {
+    service,
+    cluster: {
+      nodes: all,
+      hasManagers: all.some(({ metadata }) => metadata.labels?.[managerLabel] !== undefined),
+      host,
+    },
+    sibling: (name) => caches.stackServices.get(nameKey({ namespace: service.metadata.namespace, name })),
+    pods: caches.pods.byIndex(byService, keyOf(service)),
+    workloads,
+    services: own,
+    events: workloads.flatMap(({ metadata }) => caches.events.byIndex(byObject, metadata.uid ?? '')),
+    isPortTaken: (port) =>
+      owned.Service.byIndex(byPort, port).some(
+        (other) => serviceKeyOf(other) !== keyOf(service) && hasPort(other, port),
+      ),
+    nowMs,
+  };
+}

@@ -1,0 +1,98 @@
+/** The controller of StackServices. Several may run; one leads, and its writes carry the fence of its term. */
+import { type KubeObject, type Node, type Service, deepEqual } from '@flotilla/api';
+import {
+  type ApiClient,
+  type Informer,
+  type LeaderTerm,
+  type WorkQueue,
+  createLeaderElector,
+  createWorkQueue,
+  keyOf,
+  nameKey,
+  runWorkers,
+} from '@flotilla/api-client';
+import { type Clock, type Logger, type Running, createTaskGroup, silentLogger, systemClock } from '@flotilla/base';
+import type { LocalHost } from '../plan/subject.ts';
+import { type Caches, balancedPorts, byDependency, byPort, createCaches, serviceKeyOf } from './caches.ts';
+import { electionName } from './installation.ts';
+import { reconciler } from './reconcile.ts';
+
+export interface ComposeControllerOptions {
+  /** The caller owns the client, and must close it. */
+  readonly client: ApiClient;
+  /** The candidate's name in leader election; unique per process. */
+  readonly identity: string;
+  /** Default: 15. */
+  readonly leaseTtlSeconds?: number | undefined;
+  /** Default: the nodes are machines of their own. */
+  readonly host?: LocalHost | undefined;
+  readonly logger?: Logger;
+  readonly clock?: Clock;
+}
+
+export function startComposeController(options: ComposeControllerOptions): Running {
+  const {
+    client,
+    identity,
+    host,
+    leaseTtlSeconds: ttlSeconds = 15,
+    logger = silentLogger,
+    clock = systemClock,
+  } = options;
+
+  // Only the leader has caches. They are listed after its election, so they show all that earlier leaders wrote.
+  const lead = async (term: LeaderTerm): Promise<void> => {
+    const group = createTaskGroup();
+    const queue = createWorkQueue({ clock });
+    const caches = createCaches(client, { clock, logger });
+    const { owned, ...others } = caches;
+    const informers = [...Object.values(owned), ...Object.values(others)];
+    enqueueOnChanges(caches, queue);
+    try {
+      for (const informer of informers) informer.start(group);
+      await Promise.all(informers.map((informer) => informer.waitForSync(term.signal)));
+      const reconcile = reconciler({ client: term.client, caches, host, clock });
+      await runWorkers(queue, { workers: 4, reconcile, signal: term.signal, logger });
+    } finally {
+      queue.close();
+      await group.close();
+    }
+  };
+
+  const group = createTaskGroup();
+  const elector = createLeaderElector({
+    client,
+    name: electionName,
+    identity,
+    ttlSeconds,
+    onStartedLeading: lead,
+    clock,
+    logger,
+  });
+  group.run('compose controller', (signal) => elector.run(signal));
+  return { stopped: group.stopped, close: () => group.close() };
+}
+
+function enqueueOnChanges(caches: Caches, queue: WorkQueue): void {
+  const on = <T extends KubeObject>(informer: Informer<T>, keysOf: (object: T) => readonly string[]): void => {
+    const enqueue = (...objects: T[]): void => objects.flatMap(keysOf).forEach((key) => queue.add(key));
+    informer.onChange({ added: enqueue, updated: enqueue, deleted: (object) => enqueue(object) });
+  };
+  const { stackServices, owned } = caches;
+  on(stackServices, (service) => [service, ...stackServices.byIndex(byDependency, keyOf(service))].map(keyOf));
+  for (const informer of [caches.pods, ...Object.values(owned)] as readonly Informer<KubeObject>[])
+    on(informer, (part) => [serviceKeyOf(part)]);
+  const rivalsOf = (service: Service) => balancedPorts(service).flatMap((port) => owned.Service.byIndex(byPort, port));
+  on(owned.Service, (service) => rivalsOf(service).map(serviceKeyOf));
+  on(caches.events, ({ involvedObject: { kind, namespace, name = '' } }) => {
+    const workload = (kind === 'Job' ? owned.Job : owned.DaemonSet).get(nameKey({ namespace, name }));
+    return workload ? [serviceKeyOf(workload)] : [];
+  });
+  const enqueueAll = (): void => stackServices.list().forEach((service) => queue.add(keyOf(service)));
+  const placeOf = ({ metadata, spec }: Node) => [metadata.labels, spec?.taints];
+  caches.nodes.onChange({
+    added: enqueueAll,
+    updated: (old, node) => void (deepEqual(placeOf(old), placeOf(node)) || enqueueAll()),
+    deleted: enqueueAll,
+  });
+}

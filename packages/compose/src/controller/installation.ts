@@ -1,0 +1,131 @@
+/** What the add-on needs in a cluster, and how a command enables it. */
+import { type KubeObject, addonSettings, configMaps, isAddonEnabled, type rbacV1 } from '@flotilla/api';
+import { type ApiClient, isForbidden, isNotFound, setAddons, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { stackServices } from '../stack-service/stack-service.ts';
+
+export const electionName = 'flotilla-compose';
+const addon = { name: 'compose', isOffByDefault: true };
+const { group, plural } = stackServices;
+const enableTimeoutMs = 120_000;
+
+/** The resources that the controller writes. */
+const written = [
+  ['apps', 'deployments'],
+  ['apps', 'daemonsets'],
+  ['batch', 'jobs'],
+  ['', 'services'],
+  ['networking.k8s.io', 'networkpolicies'],
+] as const;
+
+const reads = ['get', 'list', 'watch'];
+
+/** The controller's ClusterRole. It can't read Secrets, and can't change a StackService's spec. */
+export const controllerRules: readonly rbacV1.PolicyRule[] = [
+  { verbs: ['list', 'watch'], apiGroups: [group], resources: [plural] },
+  { verbs: ['update'], apiGroups: [group], resources: [`${plural}/status`] },
+  { verbs: ['list', 'watch'], apiGroups: [''], resources: ['events', 'nodes', 'pods'] },
+  ...written.map(([name, resource]) => ({
+    verbs: [...reads, 'create', 'update', 'delete'],
+    apiGroups: [name],
+    resources: [resource],
+  })),
+  { verbs: ['get', 'lease'], nonResourceURLs: ['/flotilla/elections'] },
+  { verbs: ['campaign'], nonResourceURLs: [`/flotilla/elections/${electionName}`] },
+];
+
+/** The controller's Role in kube-system. */
+export const leaseRules: readonly rbacV1.PolicyRule[] = [
+  { verbs: ['create'], apiGroups: ['coordination.k8s.io'], resources: ['leases'] },
+  {
+    verbs: ['get', 'update'],
+    apiGroups: ['coordination.k8s.io'],
+    resources: ['leases'],
+    resourceNames: [electionName],
+  },
+];
+
+/** What the built-in roles `view` and `edit` gain. */
+export const userRules: Readonly<Record<'view' | 'edit', readonly rbacV1.PolicyRule[]>> = {
+  view: [{ verbs: reads, apiGroups: [group], resources: [plural] }],
+  edit: [
+    { verbs: ['create', 'update', 'patch', 'delete', 'deletecollection'], apiGroups: [group], resources: [plural] },
+  ],
+};
+
+/**
+ * A ValidatingAdmissionPolicy: the controller does nothing for a user that the user could not do directly. It covers the status too,
+ * which holds the spec that runs.
+ */
+export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unknown } = {
+  metadata: { name: `${plural}.${group}` },
+  spec: {
+    failurePolicy: 'Fail',
+    matchConstraints: {
+      resourceRules: [
+        {
+          operations: ['CREATE', 'UPDATE'],
+          apiGroups: [group],
+          apiVersions: ['*'],
+          resources: [plural, `${plural}/status`],
+        },
+      ],
+    },
+    // The garbage collector removes finalizers.
+    matchConditions: [
+      {
+        name: 'changes-what-runs',
+        expression:
+          "oldObject == null || request.?subResource.orValue('') == 'status' || object.spec != oldObject.spec",
+      },
+    ],
+    validations: written.map(([name, resource]) => ({
+      expression: `authorizer.group('${name}').resource('${resource}').namespace(request.namespace).check('create').allowed()`,
+      message: `a StackService makes ${resource}, which this user may not create in this namespace`,
+      reason: 'Forbidden',
+    })),
+  },
+};
+
+/**
+ * Enables the add-on unless it is, and waits until StackServices are served. A user who may not see the settings relies on an
+ * administrator having done that.
+ * @throws OperatingError `ADDON_DISABLED`
+ */
+export async function enableCompose(client: ApiClient, signal?: AbortSignal): Promise<void> {
+  const mayEnable = await enable(client, signal);
+  const deadlineMs = systemClock.monotonicMs() + (mayEnable ? enableTimeoutMs : 0);
+  while (!(await isServed(client, signal))) {
+    if (systemClock.monotonicMs() >= deadlineMs) {
+      const advice = mayEnable
+        ? 'it did not start: see `flotilla logs`'
+        : 'ask an administrator to run `flotilla addons enable compose`';
+      throw new OperatingError('ADDON_DISABLED', `the cluster does not run the compose add-on; ${advice}`);
+    }
+    await sleep(systemClock, 100, signal);
+    signal?.throwIfAborted();
+  }
+}
+
+async function enable(client: ApiClient, signal: AbortSignal | undefined): Promise<boolean> {
+  try {
+    const settings = await unlessNotFound(client.resource(configMaps).get(addonSettings, { signal }));
+    if (!isAddonEnabled(addon, settings)) await setAddons(client, [addon.name], 'enabled');
+    return true;
+  } catch (error) {
+    if (isForbidden(error)) return false;
+    throw error;
+  }
+}
+
+async function isServed(client: ApiClient, signal: AbortSignal | undefined): Promise<boolean> {
+  try {
+    await client.resource(stackServices).list({ namespace: 'default', limit: 1, signal });
+    return true;
+  } catch (error) {
+    // A user with rights in other namespaces gets the answer with the first write.
+    if (isForbidden(error)) return true;
+    if (isNotFound(error)) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,138 @@
+/**
+ * Carries out the plan of one StackService.
+ *
+ * - A step of the rollout is stored before anything follows from it, and each write is awaited in its cache. So no decision is made
+ *   twice from a stale view, and a rolled-back spec never comes back.
+ * - It writes only in the StackService's namespace, and only objects that it has created for this StackService.
+ */
+import { type KubeObject, controllerOf, controllerReference, deepEqual, isTerminating } from '@flotilla/api';
+import {
+  type ApiClient,
+  type Informer,
+  type Reconcile,
+  isAlreadyExists,
+  isForbidden,
+  isInvalid,
+  isNamespaceTerminating,
+  revisionOf,
+  unlessNotFound,
+} from '@flotilla/api-client';
+import { type Clock, isRecord, messageOf } from '@flotilla/base';
+import { planOf } from '../plan/plan.ts';
+import { advance, rolloutOf } from '../plan/rollout.ts';
+import type { LocalHost } from '../plan/subject.ts';
+import { shortHash } from '../stack-service/names.ts';
+import { type StackService, type StackServiceStatus, stackServices } from '../stack-service/stack-service.ts';
+import { type Caches, observe, ownedBy } from './caches.ts';
+
+export interface ReconcilerOptions {
+  readonly client: ApiClient;
+  readonly caches: Caches;
+  readonly host: LocalHost | undefined;
+  readonly clock: Clock;
+}
+
+interface Writer extends ReconcilerOptions {
+  readonly service: StackService;
+  readonly signal: AbortSignal;
+}
+
+/** A hash of what the plan wanted when the object was last written. */
+const planAnnotation = 'compose.flotilla.dev/plan';
+/** A write that was rejected is tried again after this long. */
+const retryMs = 5_000;
+
+export function reconciler(options: ReconcilerOptions): Reconcile {
+  const { caches, host, clock } = options;
+  return async (key, signal) => {
+    const cached = caches.stackServices.get(key);
+    if (!cached || isTerminating(cached)) return undefined;
+    const view = (service: StackService) => observe(caches, service, { host, nowMs: clock.wallMs() });
+    const service = await writeStatus(
+      { ...options, service: cached, signal },
+      { ...cached.status, ...advance(view(cached)) },
+    );
+    const writer = { ...options, service, signal };
+    const writeFailure = await writeObjects(writer, planOf(view(service)).objects);
+    const input = { ...view(service), writeFailure };
+    const { status, expiresAtMs } = planOf(input);
+    // After another step, the status describes what is no longer current. The write brings the key back.
+    const next = advance(input);
+    await writeStatus(writer, deepEqual(next, rolloutOf(service)) ? status : { ...service.status, ...next });
+    const waitMs = Math.min(expiresAtMs - clock.wallMs(), writeFailure === undefined ? Infinity : retryMs);
+    return Number.isFinite(waitMs) ? { requeueAfterMs: Math.max(0, waitMs) } : undefined;
+  };
+}
+
+async function writeStatus(
+  { client, caches, service, signal }: Writer,
+  status: StackServiceStatus,
+): Promise<StackService> {
+  if (deepEqual(status, service.status ?? {})) return service;
+  const written = await client.resource(stackServices).updateStatus({ ...service, status }, { signal });
+  await caches.stackServices.waitForRevision(revisionOf(written.metadata.resourceVersion), signal);
+  return written;
+}
+
+/** @returns why an object was rejected. The objects after it are then left as they are. */
+async function writeObjects(writer: Writer, objects: readonly KubeObject[]): Promise<string | undefined> {
+  const { client, caches, service, signal } = writer;
+  for (const informer of Object.values(caches.owned) as readonly Informer<KubeObject>[]) {
+    const present = new Map(ownedBy(informer, service).map((object) => [object.metadata.name, object]));
+    for (const wanted of objects.filter(({ kind }) => kind === informer.type.kind)) {
+      const rejection = await writeObject(writer, informer, { wanted, present: present.get(wanted.metadata.name) });
+      if (rejection !== undefined) return rejection;
+      present.delete(wanted.metadata.name);
+    }
+    for (const { metadata } of [...present.values()].filter((object) => !isTerminating(object))) {
+      const how = { propagationPolicy: 'Background', preconditions: { uid: metadata.uid } };
+      await unlessNotFound(client.resource(informer.type).delete(metadata, how, { signal }));
+    }
+  }
+  return undefined;
+}
+
+async function writeObject(
+  { client, service, signal }: Writer,
+  informer: Informer<KubeObject>,
+  { wanted, present }: { readonly wanted: KubeObject; readonly present: KubeObject | undefined },
+): Promise<string | undefined> {
+  const hash = shortHash(JSON.stringify(wanted), 10);
+  if (present?.metadata.annotations?.[planAnnotation] === hash && replicasOf(present) === replicasOf(wanted))
+    return undefined;
+  const resource = client.resource(informer.type);
+  const metadata = {
+    ...present?.metadata,
+    ...wanted.metadata,
+    annotations: { ...present?.metadata.annotations, ...wanted.metadata.annotations, [planAnnotation]: hash },
+    ownerReferences: [{ ...controllerReference(service), blockOwnerDeletion: undefined }],
+  };
+  try {
+    const written = await (!present
+      ? resource.create({ ...wanted, metadata }, { signal })
+      : resource.update({ ...(wanted.kind === 'Job' ? resized(present, wanted) : wanted), metadata }, { signal }));
+    await informer.waitForRevision(revisionOf(written.metadata.resourceVersion), signal);
+    return undefined;
+  } catch (error) {
+    if (isInvalid(error) || (isForbidden(error) && !isNamespaceTerminating(error))) return messageOf(error);
+    if (!isAlreadyExists(error)) throw error;
+    // The garbage collector is about to delete the object of an earlier StackService of this name.
+    const owner = controllerOf(await resource.get(metadata, { signal }));
+    if (owner?.kind === service.kind && owner.name === service.metadata.name) throw error;
+    return `${wanted.kind} ${metadata.name} exists, and is not part of this service`;
+  }
+}
+
+function specOf(object: KubeObject): Readonly<Record<string, unknown>> {
+  return 'spec' in object && isRecord(object.spec) ? object.spec : {};
+}
+
+/** `kubectl scale` changes this without the annotation. */
+function replicasOf(object: KubeObject): unknown {
+  return specOf(object)['replicas'];
+}
+
+/** Only the parallelism of a Job changes under one name. The API server has added to the rest. */
+function resized(present: KubeObject, wanted: KubeObject): KubeObject & { readonly spec: unknown } {
+  return { ...present, spec: { ...specOf(present), parallelism: specOf(wanted)['parallelism'] ?? 1 } };
+}

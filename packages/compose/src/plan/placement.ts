@@ -1,0 +1,94 @@
+/** Swarm's placement constraints and preferences, as a pod's affinity and topology spread. */
+import type { NodeSelectorRequirement, NodeSelectorTerm, PodSpec, StringMap } from '@flotilla/api';
+import type { Placement } from '../stack-service/stack-service.ts';
+
+/** Nodes with this label are Swarm's managers. */
+export const managerLabel = 'node-role.kubernetes.io/control-plane';
+
+const architectures: StringMap = { x86_64: 'amd64', aarch64: 'arm64' };
+const hostnameLabel = 'kubernetes.io/hostname';
+
+interface PlacementContext {
+  /** Selects the service's pods. */
+  readonly selector: StringMap;
+  readonly hasManagers: boolean;
+}
+
+export function placementFields(placement: Placement, { selector, hasManagers }: PlacementContext): Partial<PodSpec> {
+  const term = nodeTerm(placement, hasManagers);
+  const labelSelector = { matchLabels: selector };
+  const isAlone = placement.maxReplicasPerNode === 1;
+  const spreadKeys = (placement.spread ?? []).flatMap((descriptor) => labelOf(descriptor) ?? []);
+  return {
+    ...((term !== undefined || isAlone) && {
+      affinity: {
+        nodeAffinity: term && { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [term] } },
+        ...(isAlone && {
+          podAntiAffinity: {
+            requiredDuringSchedulingIgnoredDuringExecution: [{ labelSelector, topologyKey: hostnameLabel }],
+          },
+        }),
+      },
+    }),
+    topologySpreadConstraints: [...new Set([...spreadKeys, hostnameLabel])].map((topologyKey) => ({
+      topologyKey,
+      maxSkew: 1,
+      whenUnsatisfiable: 'ScheduleAnyway',
+      labelSelector,
+    })),
+  };
+}
+
+/** Undefined if every node will do. */
+export function nodeTerm({ constraints = [] }: Placement, hasManagers: boolean): NodeSelectorTerm | undefined {
+  const terms = constraints.flatMap((constraint) => termOf(constraint, hasManagers) ?? []);
+  const matchExpressions = terms.flatMap((term) => term.matchExpressions ?? []);
+  const matchFields = terms.flatMap((term) => term.matchFields ?? []);
+  return matchExpressions.length + matchFields.length === 0 ? undefined : { matchExpressions, matchFields };
+}
+
+export function placementProblems({ constraints = [], spread = [] }: Placement): readonly string[] {
+  const known = 'node.id, node.hostname, node.role, node.platform.os, node.platform.arch or node.labels.KEY';
+  return [
+    ...constraints
+      .filter((constraint) => termOf(constraint, true) === undefined)
+      .map((constraint) => `the constraint "${constraint}" is not supported: compare ${known} with == or !=`),
+    ...spread
+      .filter((descriptor) => labelOf(descriptor) === undefined)
+      .map((descriptor) => `can't spread over "${descriptor}": use node.labels.KEY`),
+  ];
+}
+
+/** Undefined for a constraint that is not supported. */
+function termOf(constraint: string, hasManagers: boolean): NodeSelectorTerm | undefined {
+  const [, left = '', comparison, right = ''] = /^([^=!]+)(==|!=)([^=!]+)$/.exec(constraint) ?? [];
+  const [key, value, isEqual] = [left.trim(), right.trim(), comparison === '=='];
+  const compare = (name: string, to = value): readonly NodeSelectorRequirement[] => [
+    { key: name, operator: isEqual ? 'In' : 'NotIn', values: [to] },
+  ];
+  switch (key) {
+    case 'node.id':
+    case 'node.hostname':
+      return { matchFields: compare('metadata.name', value.toLowerCase()) };
+    case 'node.platform.os':
+      return { matchExpressions: compare('kubernetes.io/os') };
+    case 'node.platform.arch':
+      return { matchExpressions: compare('kubernetes.io/arch', architectures[value]) };
+    case 'node.role': {
+      if (value !== 'manager' && value !== 'worker') return undefined;
+      const wantsManager = (value === 'manager') === isEqual;
+      // A cluster on one machine has neither kind, and runs both.
+      return hasManagers
+        ? { matchExpressions: [{ key: managerLabel, operator: wantsManager ? 'Exists' : 'DoesNotExist' }] }
+        : {};
+    }
+    default: {
+      const label = labelOf(key);
+      return label === undefined ? undefined : { matchExpressions: compare(label) };
+    }
+  }
+}
+
+function labelOf(descriptor: string): string | undefined {
+  return /^(?:node|engine)\.labels\.(.+)$/.exec(descriptor)?.[1];
+}

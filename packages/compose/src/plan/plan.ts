@@ -1,0 +1,100 @@
+/** The plan of a service: the objects that its current spec needs, and its status. */
+import type { KubeObject, Service } from '@flotilla/api';
+import type { StackServiceStatus } from '../stack-service/stack-service.ts';
+import { networkObjects, publishedPorts, publishedSuffix } from './network.ts';
+import { type Census, censusOf } from './replicas.ts';
+import { type Observed, completionMs, obstacleOf, paceOf, rolloutOf, subjectOf } from './rollout.ts';
+import { type Subject, ends } from './subject.ts';
+import { workloadsOf } from './workloads.ts';
+
+export interface PlanInput extends Observed {
+  /** The service's own. */
+  readonly services: readonly Service[];
+  /** Whether the load balancer of another service has this port, such as `80/TCP`. */
+  readonly isPortTaken: (port: string) => boolean;
+}
+
+export interface Plan {
+  /** All other objects of the service are to be deleted. */
+  readonly objects: readonly KubeObject[];
+  readonly status: StackServiceStatus;
+  /** The time at which the plan changes although no object has. */
+  readonly expiresAtMs: number;
+}
+
+/** Old replicas are looked at again this often, because those on a lost node never end. */
+const leavingPollMs = 5_000;
+
+export function planOf(input: PlanInput): Plan {
+  const { service, nowMs } = input;
+  const rollout = rolloutOf(service);
+  const common = { ...rollout, observedGeneration: service.metadata.generation };
+  const obstacle = obstacleOf(input);
+  if (!rollout.currentSpec) {
+    const replicas = { desired: service.spec.replicas ?? 1, running: 0, ready: 0, completed: 0 };
+    return { objects: [], status: { ...common, phase: 'Waiting', ...obstacle, replicas }, expiresAtMs: Infinity };
+  }
+  const subject = subjectOf(input, rollout.currentSpec);
+  const census = censusOf(subject, input);
+  const exists = ({ kind, metadata }: KubeObject): boolean =>
+    input.workloads.some((one) => one.kind === kind && one.metadata.name === metadata.name);
+  // A new workload knows nothing of the pods of its predecessor, which may still use the volumes and ports.
+  const workloads = workloadsOf(subject, paceOf(census, rollout)).filter(
+    (one) => census.leaving.length === 0 || exists(one),
+  );
+  const replicas = {
+    desired: census.desired ?? 0,
+    running: input.pods.filter(({ status }) => status?.containerStatuses?.[0]?.state?.running).length,
+    ready: census.replicas.filter(({ state }) => state === 'ready').length,
+    completed: census.completed,
+  };
+  const deadlines = census.replicas.filter(({ state }) => state === 'running').map(({ atMs }) => atMs);
+  return {
+    objects: [...networkObjects(subject), ...workloads],
+    status: {
+      ...common,
+      ...(obstacle ?? phaseOf(subject, census, input)),
+      replicas,
+      ports: publishedPorts(subject, input.services),
+    },
+    expiresAtMs: Math.min(
+      completionMs(census, rollout),
+      census.leaving.length > 0 ? nowMs + leavingPollMs : Infinity,
+      ...deadlines,
+    ),
+  };
+}
+
+function phaseOf(subject: Subject, census: Census, input: PlanInput): Pick<StackServiceStatus, 'phase' | 'message'> {
+  const { spec } = subject;
+  const { desired, replicas, completed, leaving } = census;
+  const problem = replicas.findLast((replica) => replica.problem !== undefined)?.problem;
+  const balancer = input.services.find(({ metadata }) => metadata.name === subject.name + publishedSuffix);
+  const taken = balancer?.spec.ports?.map(({ port, protocol }) => `${port}/${protocol}`).find(input.isPortTaken);
+  const failure =
+    input.writeFailure ?? census.rejection ?? (taken && `port ${taken} is already published by another service`);
+  if (failure !== undefined) return { phase: 'Failed', message: failure };
+  if (census.hasGivenUp) return { phase: 'Failed', message: problem ?? 'a replica was deleted or has failed' };
+  if (desired === undefined) return { phase: 'Starting' };
+  if (ends(spec) && desired > 0 && completed >= desired) return { phase: 'Completed' };
+  const running = replicas.filter(({ state }) => state === 'running' || state === 'unhealthy' || state === 'ready');
+  const concurrent = Math.min(
+    desired - completed,
+    spec.mode === 'replicated-job' ? (spec.maxConcurrent ?? Infinity) : Infinity,
+  );
+  if (running.length < concurrent) {
+    return {
+      phase: 'Starting',
+      message: problem ?? (leaving.length > 0 ? 'waiting for the old replicas to stop' : undefined),
+    };
+  }
+  if (balancer && !balancer.status?.loadBalancer?.ingress?.length) {
+    return {
+      phase: 'Starting',
+      message: `its ports are not published yet: see the events of Service ${balancer.metadata.name}`,
+    };
+  }
+  const unhealthy = running.find(({ state }) => state === 'unhealthy');
+  if (unhealthy) return { phase: 'Unhealthy', message: unhealthy.problem };
+  return { phase: running.every(({ state }) => state === 'ready') ? 'Ready' : 'Running' };
+}

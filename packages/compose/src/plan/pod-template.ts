@@ -1,0 +1,191 @@
+/** The pods of a service. */
+import {
+  type Container,
+  type PodTemplateSpec,
+  type SecurityContext,
+  type StringMap,
+  type Volume,
+  type VolumeMount,
+  dockerAnnotations,
+  healthcheckProbes,
+  labelProblems,
+  withoutExpansion,
+} from '@flotilla/api';
+import { networkLabel, revisionLabel, shortHash } from '../stack-service/names.ts';
+import type { FileMount, Mount, Resources, Task } from '../stack-service/stack-service.ts';
+import { hostPortsOf, isOnHost, networksOf } from './network.ts';
+import { placementFields } from './placement.ts';
+import { type Subject, ends, isGlobal, isJob, selectorOf } from './subject.ts';
+
+/** A replica behind a published port serves this much longer, until every proxy has stopped sending it connections. */
+const drainSeconds = 2;
+
+/** Identifies what the replicas run. They are replaced when it changes. */
+export function revisionOf(subject: Subject): string {
+  const { spec } = subject;
+  const { labels = {}, forceUpdate = 0, restart } = spec.task;
+  const workload = [isGlobal(spec), isJob(spec), ends(spec), restart?.condition, restart?.maxAttempts];
+  return shortHash(JSON.stringify([unlabeledTemplate(subject), sorted(labels), forceUpdate, workload]), 8);
+}
+
+export function podTemplateOf(subject: Subject): PodTemplateSpec {
+  const { metadata, spec } = unlabeledTemplate(subject);
+  return { metadata: { ...metadata, labels: { ...metadata?.labels, [revisionLabel]: revisionOf(subject) } }, spec };
+}
+
+function unlabeledTemplate(subject: Subject): PodTemplateSpec {
+  const { task, ports = [] } = subject.spec;
+  const selector = selectorOf(subject);
+  const networks = networksOf(task).map(({ name }) => [networkLabel(name), ''] as const);
+  const volumes = volumesOf(task);
+  const drains = ports.some((port) => !isOnHost(port));
+  const container: Container = {
+    ...containerOf(subject),
+    volumeMounts: volumes.map(({ mount }) => mount),
+    ...(drains && { lifecycle: { preStop: { sleep: { seconds: drainSeconds } } } }),
+  };
+  return {
+    metadata: { labels: { ...selector, ...Object.fromEntries(networks) }, annotations: annotationsOf(task) },
+    spec: {
+      containers: [container],
+      volumes: volumes.flatMap(({ volume }) => volume ?? []),
+      hostname: task.hostname,
+      hostNetwork: task.networkMode === 'host' || undefined,
+      hostAliases: task.extraHosts?.map(({ name, address }) => ({ ip: address, hostnames: [name] })),
+      dnsConfig: task.dnsSearch && { searches: task.dnsSearch },
+      imagePullSecrets: task.pullSecrets?.map((name) => ({ name })),
+      securityContext: task.groups && { supplementalGroups: task.groups },
+      terminationGracePeriodSeconds: (task.stopGraceSeconds ?? 10) + (drains ? drainSeconds : 0),
+      // Programs read DB_PORT as a number, and a container of Docker's has no credentials.
+      enableServiceLinks: false,
+      automountServiceAccountToken: false,
+      ...placementFields(task.placement ?? {}, { selector, hasManagers: subject.cluster.hasManagers }),
+    },
+  };
+}
+
+function containerOf(subject: Subject): Container {
+  const { task } = subject.spec;
+  // An empty entrypoint removes the image's.
+  const [command, args] = task.entrypoint?.length === 0 ? [task.command] : [task.entrypoint, task.command];
+  const limits = quantitiesOf(task.limits);
+  // Without a request, Kubernetes would reserve the limit.
+  const unreserved = Object.fromEntries(Object.keys(limits).map((name) => [name, '0']));
+  return {
+    name: subject.name,
+    image: task.image,
+    imagePullPolicy: task.pullPolicy,
+    command: command?.map(withoutExpansion),
+    args: args?.map(withoutExpansion),
+    env: sorted(task.environment ?? {}).map(([name, value]) => ({ name, value: withoutExpansion(value) })),
+    workingDir: task.workingDir,
+    tty: task.tty,
+    stdin: task.stdin,
+    ports: hostPortsOf(subject).map(({ target, published, protocol, hostIP }) => ({
+      containerPort: target,
+      hostPort: published,
+      protocol,
+      hostIP,
+    })),
+    resources: { limits, requests: { ...unreserved, ...quantitiesOf(task.reservations) } },
+    securityContext: securityContextOf(task),
+    ...healthcheckProbes({ ...task.healthcheck, restarts: task.onUnhealthy === 'restart' }),
+  };
+}
+
+function quantitiesOf({ cpus, memoryBytes }: Resources = {}): StringMap {
+  return { ...(cpus && { cpu: `${Math.ceil(cpus * 1000)}m` }), ...(memoryBytes && { memory: String(memoryBytes) }) };
+}
+
+function securityContextOf(task: Task): SecurityContext {
+  const [runAsUser, runAsGroup] = hasNamedUser(task) || !task.user ? [] : task.user.split(':').map(Number);
+  const names = (list: readonly string[] | undefined) => list?.map((name) => name.toUpperCase().replace(/^CAP_/, ''));
+  const isPrivileged = task.privileged === true;
+  return {
+    runAsUser,
+    runAsGroup,
+    runAsNonRoot: (runAsUser ?? 0) > 0 || undefined,
+    privileged: isPrivileged || undefined,
+    readOnlyRootFilesystem: task.readOnly,
+    allowPrivilegeEscalation: task.noNewPrivileges === true && !isPrivileged ? false : undefined,
+    capabilities: (task.capAdd ?? task.capDrop) && { add: names(task.capAdd), drop: names(task.capDrop) },
+    seccompProfile: isPrivileged ? undefined : { type: 'RuntimeDefault' },
+  };
+}
+
+export function hasNamedUser({ user = '' }: Task): boolean {
+  return !/^(\d+(:\d+)?)?$/.test(user);
+}
+
+export function usesImageHealthcheck({ healthcheck }: Task): boolean {
+  return (healthcheck?.test ?? []).length === 0;
+}
+
+export function isFilled({ type, noCopy }: Mount): boolean {
+  return type === 'volume' && noCopy !== true;
+}
+
+function annotationsOf(task: Task): StringMap {
+  const labels = sorted(task.labels ?? {}).filter(([key]) => labelProblems('annotations', { [key]: '' }) === undefined);
+  const { intervalSeconds, timeoutSeconds, retries, startPeriodSeconds } = task.healthcheck ?? {};
+  const check = {
+    intervalSeconds,
+    timeoutSeconds,
+    retries,
+    startPeriodSeconds,
+    restarts: task.onUnhealthy === 'restart',
+  };
+  const filled = volumesOf(task).flatMap(({ mount, fills }) => (fills ? mount.name : []));
+  const networks = networksOf(task).map(({ name }) => name);
+  return {
+    ...Object.fromEntries(labels),
+    ...(hasNamedUser(task) && { [dockerAnnotations.user]: task.user ?? '' }),
+    ...(usesImageHealthcheck(task) && { [dockerAnnotations.healthcheck]: JSON.stringify(check) }),
+    ...(filled.length > 0 && { [dockerAnnotations.fillVolumes]: [...new Set(filled)].join() }),
+    ...(networks.length > 0 && { [dockerAnnotations.networks]: networks.join() }),
+  };
+}
+
+interface MountedVolume {
+  /** Absent if an earlier mount has the volume: a pod must list a claim only once. */
+  readonly volume: Volume | undefined;
+  readonly mount: VolumeMount;
+  readonly fills: boolean;
+}
+
+function volumesOf({ mounts = [], files = [] }: Task): readonly MountedVolume[] {
+  const mounted = mounts.map((mount, index): MountedVolume => {
+    const isSameClaim = ({ type, source }: Mount): boolean => type === 'volume' && source === mount.source;
+    const first = mount.type === 'volume' && mount.source ? mounts.findIndex(isSameClaim) : index;
+    const name = `${mount.type}-${first}`;
+    return {
+      volume: first === index ? { name, ...sourceOf(mount) } : undefined,
+      mount: { name, mountPath: mount.target, readOnly: mount.readOnly, subPath: mount.subPath },
+      fills: isFilled(mount),
+    };
+  });
+  return [...mounted, ...files.map(fileVolume)];
+}
+
+function sourceOf({ type, source, sizeBytes }: Mount): Omit<Volume, 'name'> {
+  if (type === 'bind') return { hostPath: { path: source ?? '' } };
+  if (type === 'tmpfs') return { emptyDir: { medium: 'Memory', sizeLimit: sizeBytes ? String(sizeBytes) : undefined } };
+  return source ? { persistentVolumeClaim: { claimName: source } } : { emptyDir: {} };
+}
+
+function fileVolume({ kind, name: object, key, target, mode = 0o444 }: FileMount, index: number): MountedVolume {
+  const name = `file-${index}`;
+  const items = [{ key, path: key, mode }];
+  return {
+    volume:
+      kind === 'Secret'
+        ? { name, secret: { secretName: object, items } }
+        : { name, configMap: { name: object, items } },
+    mount: { name, mountPath: target, subPath: key, readOnly: true },
+    fills: false,
+  };
+}
+
+function sorted(map: StringMap): readonly (readonly [string, string])[] {
+  return Object.entries(map).sort(([a], [b]) => (a < b ? -1 : 1));
+}

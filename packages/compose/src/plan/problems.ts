@@ -1,0 +1,57 @@
+/** The rules of a spec that its schema can't state. */
+import { isIP } from 'node:net';
+import type { StackServiceSpec } from '../stack-service/stack-service.ts';
+import { networksOf } from './network.ts';
+import { placementProblems } from './placement.ts';
+import { ends, isGlobal } from './subject.ts';
+
+/** Each of them is a Job. */
+const endingReplicasMax = 500;
+/** They all stand in one search domain, and musl ignores a search line of more than 255 characters. */
+const networkNamesMaxLength = 120;
+
+/** Why the controller would not run this spec. A writer asks before it writes. */
+export function problemsOf(spec: StackServiceSpec): readonly string[] {
+  const { task, ports = [], replicas = 1 } = spec;
+  const { mounts = [], files = [], healthcheck: { test: [type, ...words] = ['NONE'] } = {} } = task;
+  const targets = [...mounts, ...files].map(({ target }) => target);
+  const published = ports.flatMap(({ published: port, protocol = 'TCP', hostIP = '' }) =>
+    port ? `${hostIP}:${port}/${protocol}` : [],
+  );
+  const networkNames = networksOf(task).map(({ name }) => name);
+  const problems = [
+    ...placementProblems(task.placement ?? {}),
+    (task.placement?.maxReplicasPerNode ?? 0) > 1 && 'the only supported limit of replicas per node is 1',
+    ...repeated(targets).map((target) => `${target} is mounted twice`),
+    ...repeated(published).map((port) => `port ${port.replace(/^:/, '')} is published twice`),
+    ...mounts.map(
+      ({ type: kind, source, target }) =>
+        kind === 'bind' && !source?.startsWith('/') && `the bind mount at ${target} needs an absolute source`,
+    ),
+    ...ports.map(({ hostIP }) => hostIP !== undefined && isIP(hostIP) === 0 && `"${hostIP}" is not an IP address`),
+    task.networkMode !== undefined &&
+      ports.length > 0 &&
+      `a service in network mode ${task.networkMode} can't publish ports`,
+    task.hostname !== undefined &&
+      !/^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/.test(task.hostname) &&
+      `the hostname "${task.hostname}" is not a DNS label`,
+    task.entrypoint?.length === 0 && !task.command?.length && 'an empty entrypoint needs a command',
+    type !== undefined &&
+      type !== 'NONE' &&
+      !(['CMD', 'CMD-SHELL'].includes(type) && words.length > 0) &&
+      'the test of a health check must be NONE, or CMD or CMD-SHELL and a command',
+    networkNames.join().length > networkNamesMaxLength &&
+      `the names of a service's networks may have ${networkNamesMaxLength} characters in all`,
+    ends(spec) &&
+      !isGlobal(spec) &&
+      spec.mode !== 'replicated-job' &&
+      replicas > endingReplicasMax &&
+      `a service that does not always restart may have ${endingReplicasMax} replicas at most`,
+  ];
+  return problems.filter((problem) => problem !== false);
+}
+
+function repeated(values: readonly string[]): readonly string[] {
+  const seen = new Set<string>();
+  return [...new Set(values.filter((value) => seen.size === seen.add(value).size))];
+}

@@ -1,0 +1,181 @@
+/**
+ * Decides which spec a service runs. A new spec becomes the current one once its dependencies hold. If that replaces the replicas, an
+ * update begins, and ends in one of Swarm's states:
+ *
+ *     updating ──> completed
+ *         ├──────> paused
+ *         └──────> rollback_started ──> rollback_completed
+ *                         └───────────> rollback_paused
+ *
+ * All of it is kept in the status, so a new leader continues where the last one stopped.
+ */
+import { timestamp } from '@flotilla/api';
+import type {
+  Dependency,
+  StackService,
+  StackServiceSpec,
+  StackServiceStatus,
+  UpdatePolicy,
+  UpdateStatus,
+} from '../stack-service/stack-service.ts';
+import { revisionOf } from './pod-template.ts';
+import { problemsOf } from './problems.ts';
+import { type Census, type Sightings, censusOf } from './replicas.ts';
+import { type ClusterFacts, type Subject, ends, isJob } from './subject.ts';
+import type { Pace } from './workloads.ts';
+
+export interface Observed extends Sightings {
+  readonly service: StackService;
+  readonly cluster: ClusterFacts;
+  /** Finds a StackService of the same namespace. */
+  readonly sibling: (name: string) => StackService | undefined;
+  /** Why one of the service's objects could not be written. */
+  readonly writeFailure?: string | undefined;
+}
+
+export type Rollout = Pick<StackServiceStatus, 'acceptedGeneration' | 'currentSpec' | 'previousSpec' | 'update'>;
+
+/** Why the newest spec is not the current one. */
+export interface Obstacle {
+  readonly phase: 'Waiting' | 'Failed';
+  readonly message: string;
+}
+
+export function subjectOf({ service: { metadata }, cluster }: Observed, spec: StackServiceSpec): Subject {
+  return { namespace: metadata.namespace, name: metadata.name, spec, cluster };
+}
+
+export function rolloutOf({ status = {} }: StackService): Rollout {
+  const { acceptedGeneration, currentSpec, previousSpec, update } = status;
+  return { acceptedGeneration, currentSpec, previousSpec, update };
+}
+
+/** The next state; at most one step. */
+export function advance(observed: Observed): Rollout {
+  const { service } = observed;
+  const rollout = rolloutOf(service);
+  const isNew = rollout.acceptedGeneration !== service.metadata.generation;
+  return isNew && !obstacleOf(observed) ? accept(observed, rollout) : monitor(observed, rollout);
+}
+
+export function obstacleOf(observed: Observed): Obstacle | undefined {
+  const { metadata, spec, status: { acceptedGeneration, currentSpec } = {} } = observed.service;
+  if (acceptedGeneration === metadata.generation) return undefined;
+  const problems = problemsOf(spec);
+  if (problems.length > 0) return { phase: 'Failed', message: problems.join('; ') };
+  const starts = !currentSpec || currentSpec.replicas === 0 || replacesReplicas(observed, currentSpec);
+  if (!starts || spec.replicas === 0) return undefined;
+  const obstacles = (spec.dependsOn ?? []).flatMap(
+    (one) => dependencyObstacle(one, observed.sibling(one.service)) ?? [],
+  );
+  return obstacles.find(({ phase }) => phase === 'Failed') ?? obstacles[0];
+}
+
+function dependencyObstacle(
+  { service: name, condition, optional }: Dependency,
+  other: StackService | undefined,
+): Obstacle | undefined {
+  const waiting = {
+    phase: 'Waiting',
+    message: `waiting for ${name} to ${condition === 'healthy' ? 'be healthy' : condition === 'started' ? 'start' : 'complete'}`,
+  } as const;
+  const failed = (why: string) =>
+    optional ? undefined : ({ phase: 'Failed', message: `dependency ${name} ${why}` } as const);
+  if (!other) return optional ? undefined : waiting;
+  const { phase, message, observedGeneration } = other.status ?? {};
+  if (observedGeneration !== other.metadata.generation) return waiting;
+  if (phase === 'Failed') return failed(`has failed: ${message}`);
+  if (condition === 'started') return phase === 'Waiting' || phase === 'Starting' ? waiting : undefined;
+  if (condition === 'completed') {
+    if (!ends(other.spec)) return failed('always restarts, so it never completes');
+    return phase === 'Completed' ? undefined : waiting;
+  }
+  if (phase === 'Unhealthy' || phase === 'Completed')
+    return failed(phase === 'Unhealthy' ? 'is unhealthy' : 'has exited');
+  return phase === 'Ready' ? undefined : waiting;
+}
+
+function replacesReplicas(observed: Observed, current: StackServiceSpec): boolean {
+  return revisionOf(subjectOf(observed, current)) !== revisionOf(subjectOf(observed, observed.service.spec));
+}
+
+function accept(observed: Observed, { currentSpec, previousSpec, update }: Rollout): Rollout {
+  const { metadata, spec } = observed.service;
+  const accepted = { acceptedGeneration: metadata.generation, currentSpec: spec };
+  if (!currentSpec) return accepted;
+  // A spec whose update has not completed is nothing to go back to.
+  const isUnproven = update?.state === 'updating' || update?.state === 'paused';
+  const previous = isUnproven ? previousSpec : currentSpec;
+  if (!replacesReplicas(observed, currentSpec)) {
+    return { ...accepted, previousSpec: previous, update: update?.completedAt === undefined ? update : undefined };
+  }
+  const started = { state: 'updating', message: 'update in progress', startedAt: timestamp(observed.nowMs) } as const;
+  return { ...accepted, previousSpec: previous, update: isJob(spec) ? undefined : started };
+}
+
+function monitor(observed: Observed, rollout: Rollout): Rollout {
+  const { currentSpec, previousSpec, update } = rollout;
+  if (!currentSpec || !isUnderWay(update)) return rollout;
+  const isRollback = update.state === 'rollback_started';
+  const what = isRollback ? 'rollback' : 'update';
+  const { failureAction = 'pause', maxFailureRatio = 0 } = policyOf(rollout);
+  const census = censusOf(subjectOf(observed, currentSpec), observed);
+  const failures = failuresOf(census, update);
+  const tooMany = failures.length > maxFailureRatio * (census.desired ?? Infinity) ? failures[0] : undefined;
+  const failure = observed.writeFailure ?? census.rejection ?? tooMany;
+  if (failure !== undefined && failureAction === 'rollback' && !isRollback && previousSpec) {
+    const started = { message: `update rolled back: ${failure}`, startedAt: timestamp(observed.nowMs) };
+    return {
+      ...rollout,
+      currentSpec: previousSpec,
+      previousSpec: undefined,
+      update: { state: 'rollback_started', ...started },
+    };
+  }
+  if (failure !== undefined && failureAction !== 'continue') {
+    const state = isRollback ? 'rollback_paused' : 'paused';
+    return { ...rollout, update: { ...update, state, message: `${what} paused: ${failure}` } };
+  }
+  if (observed.nowMs < completionMs(census, rollout)) return rollout;
+  const ending = isRollback
+    ? ({ state: 'rollback_completed' } as const)
+    : ({ state: 'completed', message: 'update completed' } as const);
+  return { ...rollout, update: { ...update, ...ending, completedAt: timestamp(observed.nowMs) } };
+}
+
+function isUnderWay(update: UpdateStatus | undefined): update is UpdateStatus {
+  return update?.state === 'updating' || update?.state === 'rollback_started';
+}
+
+function policyOf({ currentSpec, update }: Rollout): UpdatePolicy {
+  return (update?.state.startsWith('rollback') ? currentSpec?.rollback : currentSpec?.update) ?? {};
+}
+
+/** A rollback finds replicas that the update never reached. Their past is not its failure. */
+function failuresOf({ replicas }: Census, { startedAt }: UpdateStatus): readonly string[] {
+  return replicas.flatMap(({ pod, failure }) =>
+    (pod.metadata.creationTimestamp ?? '') >= startedAt ? (failure ?? []) : [],
+  );
+}
+
+/** When the update that is under way is complete if nothing changes; Infinity if something has to. */
+export function completionMs(census: Census, rollout: Rollout): number {
+  const { desired, replicas, leaving, completed } = census;
+  if (!isUnderWay(rollout.update) || desired === undefined || leaving.length > 0) return Infinity;
+  const ready = replicas.filter(({ state }) => state === 'ready');
+  const failed = failuresOf({ ...census, replicas: replicas.filter(({ state }) => state !== 'ready') }, rollout.update);
+  if (ready.length + completed + failed.length < desired) return Infinity;
+  const monitorMs = (policyOf(rollout).monitorSeconds ?? 5) * 1000;
+  // Timestamps are cut to whole seconds.
+  return ready.reduce((latest, { atMs }) => Math.max(latest, monitorMs && atMs + 1000 + monitorMs), 0);
+}
+
+export function paceOf(census: Census, rollout: Rollout): Pace {
+  const { update } = rollout;
+  const broken = { ...census, replicas: census.replicas.filter(({ state }) => state !== 'ready') };
+  return {
+    policy: policyOf(rollout),
+    isPaused: update?.state === 'paused' || update?.state === 'rollback_paused',
+    tolerated: isUnderWay(update) ? failuresOf(broken, update).length : 0,
+  };
+}

@@ -1,0 +1,48 @@
+/** The input of all plans: one spec of one service, and the few facts of the cluster that shape its objects. */
+import type { KubeObject, Node, StringMap } from '@flotilla/api';
+import { serviceLabel } from '../stack-service/names.ts';
+import type { StackServiceSpec } from '../stack-service/stack-service.ts';
+
+export interface Subject {
+  readonly namespace: string | undefined;
+  readonly name: string;
+  readonly spec: StackServiceSpec;
+  readonly cluster: ClusterFacts;
+}
+
+export interface ClusterFacts {
+  readonly nodes: readonly Node[];
+  /** Whether any node is a server. */
+  readonly hasManagers: boolean;
+  /** Set for a cluster on the user's machine. */
+  readonly host?: LocalHost | undefined;
+}
+
+export interface LocalHost {
+  /** The address at which published ports answer. */
+  readonly address: string;
+  /** The address from which pods see its connections come, if they have a network of their own. */
+  readonly gateway?: string | undefined;
+}
+
+export function selectorOf({ name }: Pick<Subject, 'name'>): StringMap {
+  return { [serviceLabel]: name };
+}
+
+/** The metadata of one of the service's objects. */
+export function metadataOf(subject: Subject, suffix = ''): KubeObject['metadata'] {
+  return { namespace: subject.namespace, name: `${subject.name}${suffix}`, labels: selectorOf(subject) };
+}
+
+export function isJob({ mode }: StackServiceSpec): boolean {
+  return mode === 'replicated-job' || mode === 'global-job';
+}
+
+export function isGlobal({ mode }: StackServiceSpec): boolean {
+  return mode === 'global' || mode === 'global-job';
+}
+
+/** Whether a replica that exits with 0 stays ended. */
+export function ends(spec: StackServiceSpec): boolean {
+  return isJob(spec) || (spec.task.restart?.condition ?? 'any') !== 'any';
+}
