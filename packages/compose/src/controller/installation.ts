@@ -1,4 +1,4 @@
-/** What the add-on needs in a cluster, and how a command enables it. */
+/** The rights and the policy of the add-on, and how a command enables it. */
 import { type KubeObject, addonSettings, configMaps, isAddonEnabled, type rbacV1 } from '@flotilla/api';
 import { type ApiClient, isForbidden, isNotFound, setAddons, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
@@ -45,7 +45,7 @@ export const leaseRules: readonly rbacV1.PolicyRule[] = [
   },
 ];
 
-/** What the built-in roles `view` and `edit` gain. */
+/** The rules that the built-in roles `view` and `edit` gain. */
 export const userRules: Readonly<Record<'view' | 'edit', readonly rbacV1.PolicyRule[]>> = {
   view: [{ verbs: reads, apiGroups: [group], resources: [plural] }],
   edit: [

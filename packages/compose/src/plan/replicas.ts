@@ -1,4 +1,4 @@
-/** What the pods and workloads of a service say about its replicas. */
+/** The state of a service's replicas, from its pods and workloads. */
 import { type Event, type Job, type Pod, isFinished, isTerminating, secondsToBecomeHealthy } from '@flotilla/api';
 import { revisionLabel } from '../stack-service/names.ts';
 import type { Task } from '../stack-service/stack-service.ts';

@@ -23,7 +23,7 @@ export interface StackService extends KubeObject {
 }
 
 export interface StackServiceSpec {
-  /** What each replica runs. A change replaces the replicas. */
+  /** The container of each replica. A change replaces the replicas. */
   readonly task: Task;
   /** Default: `replicated`. `global` is one replica on each node. A job runs until it has completed. */
   readonly mode?: 'replicated' | 'global' | 'replicated-job' | 'global-job' | undefined;
@@ -202,9 +202,9 @@ export interface StackServiceStatus {
   readonly update?: UpdateStatus | undefined;
   /** The generation whose spec last became the current one. */
   readonly acceptedGeneration?: number | undefined;
-  /** What runs. It differs from `spec` while a change waits for dependencies, and after a rollback: the controller never writes `spec`. */
+  /** The spec that runs. It differs from `spec` while a change waits for dependencies, and after a rollback: the controller never writes `spec`. */
   readonly currentSpec?: StackServiceSpec | undefined;
-  /** What ran before that. */
+  /** The spec that ran before it. */
   readonly previousSpec?: StackServiceSpec | undefined;
 }
 
@@ -220,7 +220,7 @@ export type Phase = 'Waiting' | 'Starting' | 'Running' | 'Unhealthy' | 'Ready' |
 
 export interface ReplicaCounts {
   readonly desired: number;
-  /** Of any task. */
+  /** Includes replicas of earlier tasks. */
   readonly running: number;
   /** Running and healthy, of the current task. */
   readonly ready: number;
