@@ -8,7 +8,7 @@
  */
 import { createHash } from 'node:crypto';
 import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire, isBuiltin } from 'node:module';
+import { createRequire } from 'node:module';
 import { basename } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { readScript } from '@flotilla/base/child-process';
@@ -48,11 +48,11 @@ const required = new Set(['crypto', 'fs', 'http']);
 const onDemand = {
   name: 'on-demand',
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /./, namespace: 'file' }, ({ path, kind, resolveDir }) => {
+    const filter = new RegExp(`^(node:)?(${[...seldomNeeded, ...required].join('|')})$`);
+    onResolve({ filter, namespace: 'file' }, ({ path, kind, resolveDir }) => {
       const name = path.replace(/^node:/, '');
       if (seldomNeeded.has(name)) return { path, namespace: 'late', pluginData: resolveDir };
-      const isRequired = isBuiltin(path) && required.has(name) && kind !== 'require-call';
-      return isRequired ? { path: name, namespace: 'builtin' } : undefined;
+      return kind === 'require-call' ? undefined : { path: name, namespace: 'builtin' };
     });
     onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
       contents: `module.exports = require('node:${path}');`,
@@ -141,6 +141,21 @@ const signed = {
     });
   },
 };
+
+/** The catalog and the command line load their parts lazily. */
+const lazyImporters = [
+  ...['cluster/dist/plan/catalog.js', 'cluster/dist/plan/addons.js', 'cli/dist/main.js'],
+  ...readdirSync(`${root}packages/cli/dist/commands`).map((name) => `cli/dist/commands/${name}`),
+]
+  .filter((path) => path.endsWith('.js'))
+  .map((path) => `${root}packages/${path}`);
+/** Matches what they import so. Each import that a plugin's filter matches costs a call from esbuild's process to this one. */
+const lazyPath = new RegExp(
+  `^(${lazyImporters
+    .flatMap((file) => [...readFileSync(file, 'utf8').matchAll(/import\('(.+?)'\)/g)])
+    .map(([, path]) => path.replaceAll('.', '[.]'))
+    .join('|')})$`,
+);
 
 const options = {
   absWorkingDir: root,
@@ -301,10 +316,8 @@ function onlyImports(isNeeded) {
   return {
     name: 'only-imports',
     setup({ onResolve, onLoad }) {
-      onResolve({ filter: /./ }, ({ path, kind, importer }) => {
-        const isLazy =
-          kind === 'dynamic-import' &&
-          /(plan[\\/](catalog|addons)|cli[\\/]dist[\\/](main|commands[\\/][\w-]+))[.]js$/.test(importer);
+      onResolve({ filter: lazyPath }, ({ path, kind, importer }) => {
+        const isLazy = kind === 'dynamic-import' && lazyImporters.includes(importer);
         return isLazy && !isNeeded(path) ? { path, namespace: 'left-out' } : undefined;
       });
       onLoad({ filter: /./, namespace: 'left-out' }, ({ path }) => ({
