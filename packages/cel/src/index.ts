@@ -1,5 +1,6 @@
 /** The Common Expression Language (CEL), with Kubernetes' cost model and error messages. */
 export type { Scope } from './checker/check.ts';
+export type { DeclaredSize } from './checker/estimate.ts';
 export { objectTouchesMax } from './cost/meter.ts';
 export { type Environment, type Extensions, createEnvironment } from './environment.ts';
 export {

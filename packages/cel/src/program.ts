@@ -48,7 +48,7 @@ function variablesOf({ names, types }: Checked): ReadonlySet<string> {
 
 /** @returns the program, or a problem with Kubernetes' error message. */
 export function compileExpression(source: string, scope: Scope): Compiled {
-  const { expression, issues } = parseExpression(source);
+  const { expression, issues } = parseExpression(source, scope);
   const compilation = (found: typeof issues): Compiled => ({
     problem: `compilation failed: ${issuesText(source, found)}`,
   });

@@ -39,6 +39,8 @@ export interface Scope {
   readonly functions: Functions;
   /** Types that an expression can instantiate, or compare with `type(x)`. */
   readonly types: Pick<ReadonlyMap<string, CelType>, 'get'>;
+  /** Whether the macro `cel.bind(name, value, result)` is available. Default: false. */
+  readonly hasBindings?: boolean;
 }
 
 export interface CheckedCall {

@@ -15,7 +15,7 @@ export interface DeclaredSize {
   readonly max: number;
   readonly items?: DeclaredSize;
   readonly keys?: DeclaredSize;
-  readonly fields?: ReadonlyMap<string, DeclaredSize>;
+  readonly fields?: Pick<ReadonlyMap<string, DeclaredSize>, 'get'>;
 }
 
 /** The path to a value in the declared object. */

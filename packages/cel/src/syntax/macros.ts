@@ -13,6 +13,10 @@ export interface MacroCall {
   readonly args: readonly Expression[];
 }
 
+export interface MacroOptions {
+  readonly hasBindings?: boolean;
+}
+
 /** Node constructors for one call. */
 function nodesAt(at: number) {
   const call = (name: string, ...args: readonly Expression[]): Call => ({ kind: 'call', at, name, args });
@@ -208,9 +212,18 @@ function has({ at, args: [field] }: MacroCall): Expression | Issue {
   return { ...field, at, isTest: true };
 }
 
+function bind({ at, args: [variable, value, result] }: MacroCall): Expression | Issue {
+  if (variable?.kind !== 'identifier' || !value || !result) {
+    return { at: variable?.at ?? at, message: 'cel.bind() variable names must be simple identifiers' };
+  }
+  return { ...binding(nodesAt(at), variable.name, value, result), at };
+}
+
 /** @returns undefined if the call is not a macro, or an issue if a macro's arguments are invalid. */
-export function expandMacro(call: MacroCall): Expression | Issue | undefined {
+export function expandMacro(call: MacroCall, { hasBindings = false }: MacroOptions): Expression | Issue | undefined {
   const { name, target, args } = call;
   if (!target) return name === 'has' && args.length === 1 ? has(call) : undefined;
+  const isBinding = name === 'bind' && args.length === 3 && target.kind === 'identifier' && target.name === 'cel';
+  if (isBinding && hasBindings) return bind(call);
   return macros.get(`${name} ${args.length}`)?.(call, target);
 }

@@ -7,7 +7,7 @@ import { type Element, type Entry, type Expression, type Field, operators } from
 import { type Issue, nowhere } from './issue.ts';
 import { type Token, tokenize } from './lexer.ts';
 import { parseLiteral } from './literal.ts';
-import { expandMacro, type MacroCall } from './macros.ts';
+import { expandMacro, type MacroCall, type MacroOptions } from './macros.ts';
 
 /** Longer expressions are rejected. */
 const maxLength = 100_000;
@@ -56,12 +56,14 @@ class Unreadable extends Error {}
 
 class Parser {
   readonly issues: Issue[];
+  readonly #options: MacroOptions;
   readonly #tokens: readonly Token[];
   readonly #depths = new WeakMap<Expression, number>();
   #next = 0;
   #nesting = 0;
 
-  constructor(source: string) {
+  constructor(source: string, options: MacroOptions) {
+    this.#options = options;
     const { tokens, issues } = tokenize(source);
     this.#tokens = tokens;
     this.issues = [...issues];
@@ -246,7 +248,7 @@ class Parser {
   }
 
   #callOrMacro(call: MacroCall): Expression {
-    const expanded = expandMacro(call);
+    const expanded = expandMacro(call, this.#options);
     if (expanded && 'message' in expanded) return this.#report(expanded.at, expanded.message);
     const { name, at, target, args } = call;
     const parts = target ? [target, ...args] : args;
@@ -364,13 +366,13 @@ export interface Parsed {
   readonly issues: readonly Issue[];
 }
 
-export function parseExpression(source: string): Parsed {
+export function parseExpression(source: string, options: MacroOptions = {}): Parsed {
   const length = source.length > maxLength ? Array.from(source).length : source.length;
   if (length > maxLength) {
     const message = `expression code point size exceeds limit: size: ${length}, limit ${maxLength}`;
     return { issues: [{ at: nowhere, message }] };
   }
-  const parser = new Parser(source);
+  const parser = new Parser(source, options);
   try {
     const expression = parser.whole();
     return parser.issues.length > 0 ? { issues: parser.issues } : { expression, issues: [] };
