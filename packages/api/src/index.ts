@@ -131,6 +131,7 @@ export {
   revokedNodeKeys,
 } from './kinds/core/node-identity.ts';
 export { certificateSigningRequests } from './kinds/certificates/certificate-signing-request.ts';
+export { accessReviewErrors } from './kinds/authorization/access-review-errors.ts';
 export { nodeMetrics, podMetrics } from './kinds/metrics/usage.ts';
 export { ingresses } from './kinds/networking/ingress.ts';
 export { networkPolicies } from './kinds/networking/network-policy.ts';

@@ -146,7 +146,7 @@ function decodeGiven(field: Field, { key, value, result }: Given, walk: Walk): v
   const { schema, required, isLeftOutEmpty } = field;
   const decoded = decodeValue(schema, value, walk);
   const isAbsence = isLeftOutEmpty === true ? isZero(schema, decoded) : !required && isEmptyCollection(schema, decoded);
-  if (!isAbsence) result[key] = decoded;
+  if (!isAbsence || field.keepsEmpty === true) result[key] = decoded;
 }
 
 function absentValue({ schema, filled }: Field, walk: Walk): unknown {

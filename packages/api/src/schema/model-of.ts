@@ -71,7 +71,9 @@ function fieldOf(facts: FieldFacts, { isObject }: { readonly isObject: boolean }
   const zero = isPointer ? null : (emptyValue(schema) ?? null);
   const unset = isWritten ? zero : undefined;
   const isLeftOutEmpty = !isPointer && isOmittable;
-  return { [name]: { schema, required, filled, unset, isLeftOutEmpty, merging, initial } };
+  // An autoscaler gets default policies only if the list is absent; an empty one is invalid.
+  const keepsEmpty = type === '[]autoscaling/v2.HPAScalingPolicy';
+  return { [name]: { schema, required, filled, unset, isLeftOutEmpty, keepsEmpty, merging, initial } };
 }
 
 function schemaOf(type: string): Schema {

@@ -89,6 +89,8 @@ export interface Field {
   readonly unset?: unknown;
   /** Whether the field's zero value means the same as its absence: both are decoded as absent. */
   readonly isLeftOutEmpty?: boolean;
+  /** Whether an empty list is kept, because it means something else than an absent one. */
+  readonly keepsEmpty?: boolean;
   readonly merging: Merging;
   /** The default of a list's key field. */
   readonly initial?: unknown;

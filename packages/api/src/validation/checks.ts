@@ -68,6 +68,15 @@ export function optionalFormatted(
   return value === undefined || value === '' ? [] : invalidAll(field, value, format(value));
 }
 
+/** As `formatted`, for a text that may be left out. An empty one is a value, and is checked. */
+export function givenFormatted(
+  field: string,
+  value: string | undefined,
+  format: (value: string) => readonly string[],
+): readonly FieldError[] {
+  return value === undefined ? [] : invalidAll(field, value, format(value));
+}
+
 export function notEmpty(field: string, value: string | undefined, detail = ''): readonly FieldError[] {
   return value === undefined || value === '' ? [missing(field, detail)] : [];
 }

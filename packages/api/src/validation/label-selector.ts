@@ -5,7 +5,7 @@ import { each } from './checks.ts';
 import { invalidAll, validateLabels } from './metadata.ts';
 import { labelValueProblems, qualifiedNameProblems } from './names.ts';
 
-function valuesFit({ operator, values = [] }: LabelSelectorRequirement, path: string): readonly FieldError[] {
+export function valuesFit({ operator, values = [] }: LabelSelectorRequirement, path: string): readonly FieldError[] {
   switch (operator) {
     case 'In':
     case 'NotIn':
@@ -20,17 +20,20 @@ function valuesFit({ operator, values = [] }: LabelSelectorRequirement, path: st
   }
 }
 
+export function requirementErrors(requirement: LabelSelectorRequirement, path: string): readonly FieldError[] {
+  const { key, values } = requirement;
+  return [
+    ...valuesFit(requirement, path),
+    ...invalidAll(`${path}.key`, key, qualifiedNameProblems(key)),
+    ...each(values, `${path}.values`, (value, at) => invalidAll(at, value, labelValueProblems(value))),
+  ];
+}
+
 export function validateLabelSelector(selector: LabelSelector | undefined, path: string): readonly FieldError[] {
   if (selector === undefined) return [];
   return [
     ...validateLabels(selector.matchLabels, `${path}.matchLabels`),
-    ...each(selector.matchExpressions, `${path}.matchExpressions`, (expression, itemPath) => [
-      ...valuesFit(expression, itemPath),
-      ...invalidAll(`${itemPath}.key`, expression.key, qualifiedNameProblems(expression.key)),
-      ...each(expression.values, `${itemPath}.values`, (value, valuePath) =>
-        invalidAll(valuePath, value, labelValueProblems(value)),
-      ),
-    ]),
+    ...each(selector.matchExpressions, `${path}.matchExpressions`, requirementErrors),
   ];
 }
 

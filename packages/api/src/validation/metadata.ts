@@ -138,6 +138,13 @@ export function validateMetadata(metadata: ObjectMeta, rules: MetadataRules): re
   ];
 }
 
+/** For a kind whose spec decides its name, so that none can be generated either. */
+export function fixedNameErrors({ name = '', generateName = '' }: ObjectMeta, wanted: string, detail: string) {
+  return Object.entries({ generateName, name })
+    .filter(([, value]) => value !== '' && value !== wanted)
+    .map(([field, value]) => invalid(`metadata.${field}`, value, detail));
+}
+
 export const fieldIsImmutable = 'field is immutable';
 
 export function immutable(field: string, value: unknown, old: unknown): readonly FieldError[] {

@@ -9,7 +9,7 @@ import type {
   CustomResourceDefinitionSpec,
 } from '../../object.ts';
 import { each, oneOf } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { fixedNameErrors, immutable } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultCheck } from '../rules/check-rules.ts';
 import { schemaOfVersion } from '../schema/decode-schema.ts';
@@ -23,9 +23,7 @@ export function definitionErrors(definition: CustomResourceDefinition): readonly
   const { metadata, spec } = definition;
   const name = `${spec.names.plural}.${spec.group}`;
   return [
-    ...(metadata.name === name
-      ? []
-      : [invalid('metadata.name', metadata.name, 'must be spec.names.plural+"."+spec.group')]),
+    ...fixedNameErrors(metadata, name, 'must be spec.names.plural+"."+spec.group'),
     ...specErrors(spec),
     ...statusErrors(definition),
     ...approvalErrors(definition, undefined),

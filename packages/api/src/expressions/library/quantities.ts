@@ -26,6 +26,7 @@ import {
 const { int, string } = parameters;
 
 const quantity = opaqueType<Quantity>('kubernetes.Quantity');
+export const quantityType = quantity.type;
 const nanosPerUnit = 1_000_000_000n;
 
 export const quantityOf = (value: Quantity): Opaque => quantity.make(value, value.nanos);

@@ -4,7 +4,7 @@ import { conditionScope } from '../../expressions/admission.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported, tooMany } from '../../field-error.ts';
 import type { MatchCondition, admissionregistrationV1 as v1 } from '../../object.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { each, notEmpty, optionalOneOf, repeated, wildcardAlone } from '../../validation/checks.ts';
+import { each, knownValue, notEmpty, repeated, wildcardAlone } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { pathSegmentProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -67,7 +67,7 @@ export function ruleErrors(rule: v1.RuleWithOperations, path: string): readonly 
     ...wildcardAlone(`${path}.apiVersions`, apiVersions, 'API versions'),
     ...each(apiVersions, `${path}.apiVersions`, (version, at) => notEmpty(at, version)),
     ...resourceErrors(resources, `${path}.resources`),
-    ...optionalOneOf(`${path}.scope`, scope, ['*', 'Cluster', 'Namespaced']),
+    ...knownValue(`${path}.scope`, scope, ['*', 'Cluster', 'Namespaced']),
   ];
 }
 
@@ -112,10 +112,9 @@ function namedRuleErrors(rule: v1.NamedRuleWithOperations, path: string): readon
 export function matchErrors(match: v1.MatchResources | undefined, path: string): readonly FieldError[] {
   if (!match) return [];
   return [
-    ...optionalOneOf(`${path}.matchPolicy`, match.matchPolicy, matchPolicies),
+    ...knownValue(`${path}.matchPolicy`, match.matchPolicy, matchPolicies),
     ...validateLabelSelector(match.namespaceSelector, `${path}.namespaceSelector`),
-    // Kubernetes' own path, though the field has another name.
-    ...validateLabelSelector(match.objectSelector, `${path}.labelSelector`),
+    ...validateLabelSelector(match.objectSelector, `${path}.objectSelector`),
     ...each(match.resourceRules, `${path}.resourceRules`, namedRuleErrors),
     ...each(match.excludeResourceRules, `${path}.excludeResourceRules`, namedRuleErrors),
   ];

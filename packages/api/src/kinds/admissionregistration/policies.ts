@@ -20,7 +20,8 @@ import type {
 } from '../../object.ts';
 import { changed, withOldMetadata } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { each, notEmpty, oneOf, optionalOneOf, repeated } from '../../validation/checks.ts';
+import { each, knownValue, notEmpty, oneOf, repeated } from '../../validation/checks.ts';
+import { validateConditions } from '../../validation/conditions.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { expressionErrors } from './expressions.ts';
@@ -75,7 +76,7 @@ function variableErrors({ name, expression }: Variable, path: string, { variable
 function policyErrors(spec: Policy, scope: PolicyScope): readonly FieldError[] {
   const { matchConstraints: match } = spec;
   return [
-    ...oneOf('spec.failurePolicy', spec.failurePolicy, failurePolicies),
+    ...knownValue('spec.failurePolicy', spec.failurePolicy, failurePolicies),
     ...(spec.paramKind ? paramKindErrors(spec.paramKind, 'spec.paramKind') : []),
     ...(match ? matchErrors(match, 'spec.matchConstraints') : [missing('spec.matchConstraints')]),
     ...(match && (match.resourceRules ?? []).length === 0 ? [missing('spec.matchConstraints.resourceRules')] : []),
@@ -111,7 +112,7 @@ function validationErrors(validation: Validation, path: string, { scope, texts }
       : []),
     ...(isBlank(message) ? [invalid(`${path}.message`, message, 'must be non-empty if specified')] : []),
     ...(/[\n\r]/u.test(message.trim()) ? [invalid(`${path}.message`, message, 'must not contain line breaks')] : []),
-    ...optionalOneOf(`${path}.reason`, reason, reasons),
+    ...knownValue(`${path}.reason`, reason, reasons),
   ];
 }
 
@@ -150,6 +151,16 @@ function validateValidating(policy: ValidatingAdmissionPolicy): readonly FieldEr
       : []),
     ...each(validations, 'spec.validations', (validation, path) => validationErrors(validation, path, scope)),
     ...annotationErrors(policy, scope),
+  ];
+}
+
+function statusErrors({ status }: ValidatingAdmissionPolicy): readonly FieldError[] {
+  return [
+    ...each(status?.typeChecking?.expressionWarnings, 'status.typeChecking.expressionWarnings', (one, path) => [
+      ...notEmpty(`${path}.warning`, one.warning),
+      ...notEmpty(`${path}.fieldRef`, one.fieldRef.trim()),
+    ]),
+    ...validateConditions(status?.conditions, 'status.conditions'),
   ];
 }
 
@@ -207,6 +218,7 @@ export const policiesShared = {
   categories: ['api-extensions'],
   namespaced: false,
   nameRule: dnsSubdomainProblems,
+  takesPlainFinalizers: true,
   strategy: { allowUnconditionalUpdate: false },
 } as const;
 
@@ -230,6 +242,7 @@ export const validatingAdmissionPolicies = defineKind<ValidatingAdmissionPolicy>
   ],
   defaults: (object) => ({ ...object, spec: defaultPolicy(object.spec) }),
   validate: validateValidating,
+  validateStatusUpdate: statusErrors,
   raisesGeneration: changed('spec'),
   strategy: { ...policiesShared.strategy, prepareForStatusUpdate: withOldMetadata },
 });

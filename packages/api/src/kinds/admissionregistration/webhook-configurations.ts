@@ -13,7 +13,7 @@ import type {
 import { changed } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { each, optionalOneOf, repeated } from '../../validation/checks.ts';
+import { each, knownValue, repeated } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { dnsSubdomainProblems, dns1035LabelProblems } from '../../validation/names.ts';
 import {
@@ -68,8 +68,8 @@ function webhookErrors(webhook: Webhook, path: string): readonly FieldError[] {
   return [
     ...nameErrors(webhook.name, `${path}.name`),
     ...each(webhook.rules, `${path}.rules`, ruleErrors),
-    ...optionalOneOf(`${path}.failurePolicy`, webhook.failurePolicy, failurePolicies),
-    ...optionalOneOf(`${path}.matchPolicy`, webhook.matchPolicy, matchPolicies),
+    ...knownValue(`${path}.failurePolicy`, webhook.failurePolicy, failurePolicies),
+    ...knownValue(`${path}.matchPolicy`, webhook.matchPolicy, matchPolicies),
     ...sideEffectErrors(webhook.sideEffects, `${path}.sideEffects`),
     ...(timeoutSeconds < 1 || timeoutSeconds > 30
       ? [invalid(`${path}.timeoutSeconds`, timeoutSeconds, 'the timeout value must be between 1 and 30 seconds')]
@@ -77,7 +77,7 @@ function webhookErrors(webhook: Webhook, path: string): readonly FieldError[] {
     ...validateLabelSelector(webhook.namespaceSelector, `${path}.namespaceSelector`),
     ...validateLabelSelector(webhook.objectSelector, `${path}.objectSelector`),
     ...('reinvocationPolicy' in webhook
-      ? optionalOneOf(`${path}.reinvocationPolicy`, webhook.reinvocationPolicy, reinvocationPolicies)
+      ? knownValue(`${path}.reinvocationPolicy`, webhook.reinvocationPolicy, reinvocationPolicies)
       : []),
     ...clientErrors(webhook.clientConfig, `${path}.clientConfig`),
     ...conditionErrors(webhook.matchConditions, `${path}.matchConditions`),
@@ -122,6 +122,7 @@ const shared = {
   categories: ['api-extensions'],
   namespaced: false,
   nameRule: dnsSubdomainProblems,
+  takesPlainFinalizers: true,
   validate,
   strategy: { allowUnconditionalUpdate: false },
 } as const;

@@ -25,11 +25,19 @@ function withDefaults(definition: Definition): Definition {
     singular: singular === '' ? kind.toLowerCase() : singular,
     ...(kind !== '' && { listKind: listKind === '' ? `${kind}List` : listKind }),
   };
-  return { ...definition, spec: { ...spec, names: filled, conversion: withPort(conversion ?? { strategy: 'None' }) } };
+  return {
+    ...definition,
+    spec: { ...spec, names: filled, conversion: defaultConversion(conversion ?? { strategy: 'None' }) },
+  };
 }
 
-function withPort(conversion: NonNullable<Definition['spec']['conversion']>): Definition['spec']['conversion'] {
+function defaultConversion(
+  conversion: NonNullable<Definition['spec']['conversion']>,
+): Definition['spec']['conversion'] {
   const { webhook } = conversion;
+  if (webhook && !webhook.clientConfig && webhook.conversionReviewVersions.length === 0) {
+    return { strategy: conversion.strategy };
+  }
   const service = webhook?.clientConfig?.service;
   if (!webhook || !service || service.port !== undefined) return conversion;
   const clientConfig = { ...webhook.clientConfig, service: { ...service, port: 443 } };
@@ -76,6 +84,8 @@ export const customResourceDefinitions = defineKind<Definition>({
     allowUnconditionalUpdate: false,
     prepareForCreate: (definition) => withStoredVersion(definition, undefined),
     prepareForUpdate: (definition, old) => withStoredVersion(definition, old.status),
+    prepareForStatusUpdate: (definition) =>
+      definition.status?.storedVersions?.length ? definition : withStoredVersion(definition, definition.status),
     prepareForDelete: markedForDeletion,
   },
 });

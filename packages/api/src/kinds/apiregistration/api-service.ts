@@ -8,7 +8,7 @@ import { type FieldError, invalid, missing, notSupported } from '../../field-err
 import type { APIService, APIServiceCondition } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, formatted, notEmpty } from '../../validation/checks.ts';
-import { invalidAll } from '../../validation/metadata.ts';
+import { fixedNameErrors, invalidAll } from '../../validation/metadata.ts';
 import {
   dns1035LabelProblems,
   dnsSubdomainProblems,
@@ -56,9 +56,7 @@ function validateService({ metadata, spec }: APIService): readonly FieldError[] 
   const { group = '', version = '', groupPriorityMinimum, versionPriority, service } = spec;
   const name = apiServiceName({ group, version });
   return [
-    ...(metadata.name === name
-      ? []
-      : [invalid('metadata.name', metadata.name, `must be \`spec.version+"."+spec.group\`: ${JSON.stringify(name)}`)]),
+    ...fixedNameErrors(metadata, name, `must be \`spec.version+"."+spec.group\`: ${JSON.stringify(name)}`),
     ...(group === '' && version !== 'v1'
       ? [missing('spec.group', 'only v1 may have an empty group and it better be legacy kube')]
       : []),
@@ -106,6 +104,7 @@ export const apiServices = defineKind<APIService>({
   model: modelOf('apiregistration/v1', 'APIService'),
   storagePrefix: '/registry/apiregistration.k8s.io/apiservices/',
   nameRule: pathSegmentProblems,
+  takesPlainFinalizers: true,
   columns: [
     nameColumn,
     text({ name: 'Service', description: 'Who serves the group version.' }, ({ spec: { service } }) =>

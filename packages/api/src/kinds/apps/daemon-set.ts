@@ -23,9 +23,14 @@ function withTemplateGeneration(object: DaemonSet, generation: number): DaemonSe
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
-function countTemplates(object: DaemonSet, { metadata, spec }: DaemonSet): DaemonSet {
-  const before = Number(metadata.annotations?.[templateGeneration] ?? 1);
-  return withTemplateGeneration(object, deepEqual(object.spec.template, spec.template) ? before : before + 1);
+function templateGenerationOf({ metadata }: DaemonSet): number {
+  const given = Number(metadata.annotations?.[templateGeneration]);
+  return Number.isSafeInteger(given) && given > 0 ? given : 1;
+}
+
+function countTemplates(object: DaemonSet, old: DaemonSet): DaemonSet {
+  const before = templateGenerationOf(old);
+  return withTemplateGeneration(object, deepEqual(object.spec.template, old.spec.template) ? before : before + 1);
 }
 
 function defaultStrategy({ type = 'RollingUpdate', rollingUpdate }: DaemonSetUpdateStrategy): DaemonSetUpdateStrategy {
@@ -137,7 +142,7 @@ export const daemonSets = defineKind<DaemonSet>({
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: false }),
   raisesGeneration: changed('spec'),
   strategy: {
-    prepareForCreate: (object) => withTemplateGeneration(object, 1),
+    prepareForCreate: (object) => withTemplateGeneration(object, templateGenerationOf(object)),
     prepareForUpdate: countTemplates,
   },
 });

@@ -36,7 +36,7 @@ export function replicaCountErrors(status: Counts = {}, old: Counts = {}): reado
   return [
     ...counts.flatMap((key) => nonNegative(`status.${key}`, status[key])),
     ...parts.flatMap((key) =>
-      (status[key] ?? 0) > replicas
+      (status[key] ?? replicas) > replicas
         ? [invalid(`status.${key}`, status[key], 'cannot be greater than status.replicas')]
         : [],
     ),

@@ -25,7 +25,13 @@ import { workloadWarnings } from '../../pod/warnings.ts';
 
 function defaultClaim(claim: PersistentVolumeClaim): PersistentVolumeClaim {
   const spec = withDefaults({ volumeMode: 'Filesystem' }, claim.spec);
-  return { ...claim, apiVersion: 'v1', kind: 'PersistentVolumeClaim', spec, status: { phase: 'Pending' } };
+  return {
+    ...claim,
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    spec,
+    status: withDefaults({ phase: 'Pending' }, claim.status ?? {}),
+  };
 }
 
 function defaultStatefulSet(object: StatefulSet): StatefulSet {
@@ -76,11 +82,8 @@ function validateStrategy({ updateStrategy }: StatefulSetSpec): readonly FieldEr
 /** The template as its pods have it: with a volume for each claim, and with names of their own. */
 function templateOfPods({ template, volumeClaimTemplates = [] }: StatefulSetSpec): PodTemplateSpec {
   const { hostname: _, subdomain: __, volumes = [], ...spec } = template.spec;
-  const claims = volumeClaimTemplates.map(({ metadata: { name } }) => ({
-    name,
-    persistentVolumeClaim: { claimName: name },
-  }));
-  const claimed = new Set(claims.map(({ name }) => name));
+  const claimed = new Set(volumeClaimTemplates.map(({ metadata }) => metadata.name));
+  const claims = [...claimed].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
   const others = volumes.filter(({ name }) => !claimed.has(name));
   return { ...template, spec: { ...spec, volumes: [...claims, ...others] } };
 }
@@ -133,6 +136,10 @@ const changeText = `updates to statefulset spec for fields other than ${changeab
   .map((name) => `'${name}'`)
   .join(', ')} and 'minReadySeconds' are forbidden`;
 
+const templateWarnings = workloadWarnings<StatefulSet>('spec.template', ({ spec }) => spec.template, {
+  namesPods: false,
+});
+
 export const statefulSets = defineKind<StatefulSet>({
   group: 'apps',
   version: 'v1',
@@ -160,6 +167,11 @@ export const statefulSets = defineKind<StatefulSet>({
     ...(deepEqual(fixed(object.spec), fixed(old.spec)) ? [] : [forbidden('spec', changeText)]),
   ],
   validateStatusUpdate: ({ status }, old) => replicaCountErrors(status, old.status),
-  warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: false }),
+  warnings: (object, old) => [
+    ...templateWarnings(object, old),
+    ...((object.spec.revisionHistoryLimit ?? 0) < 0
+      ? ['spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended']
+      : []),
+  ],
   raisesGeneration: changed('spec'),
 });

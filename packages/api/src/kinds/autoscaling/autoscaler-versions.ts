@@ -2,7 +2,12 @@
  * autoscaling/v1 beside v2. v1 knows one metric, the average use of cpu; what else a v2 object says travels in the annotations that
  * Kubernetes uses, so that nothing is lost on the way through a v1 client.
  */
+import { isRecord } from '@flotilla/base';
 import type { KubeObject, autoscalingV1, autoscalingV2 } from '../../object.ts';
+import { decode } from '../../schema/decode.ts';
+import { modelOf } from '../../schema/model-of.ts';
+import type { Model } from '../../schema/schema.ts';
+import { currentFromV1, currentToV1, metricFromV1, metricToV1 } from './v1-metrics.ts';
 
 type V1 = autoscalingV1.HorizontalPodAutoscaler;
 type V2 = autoscalingV2.HorizontalPodAutoscaler;
@@ -24,14 +29,48 @@ function text(value: readonly unknown[] | object | undefined): string | undefine
   return isNothing ? undefined : JSON.stringify(value);
 }
 
-/** Any client may write annotations, so invalid JSON is ignored. */
-function parsed(json: string | undefined): unknown {
-  if (json === undefined) return undefined;
+/** Go matches keys whatever their case, and writes those of the behavior with capitals. */
+function withSmallKeys(_: string, value: unknown): unknown {
+  if (!isRecord(value)) return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([key, inner]) => [key.replace(/^./u, (first) => first.toLowerCase()), inner]),
+  );
+}
+
+/** Any client may write annotations, so one that can't be decoded is ignored. */
+function parsed<T>(json: string | undefined, read: (json: string) => T): T | undefined {
   try {
-    return JSON.parse(json);
+    return json === undefined ? undefined : read(json);
   } catch {
     return undefined;
   }
+}
+
+function parsedList<T>(json: string | undefined, model: Model<T>): readonly T[] | undefined {
+  return parsed(json, (text) => (JSON.parse(text) as readonly unknown[]).map((item) => decode(model, item).object));
+}
+
+/** Rules in an annotation get no default policies. */
+function behaviorFromV1(json: string): autoscalingV2.HorizontalPodAutoscalerBehavior | undefined {
+  const model = modelOf('autoscaling/v2', 'HorizontalPodAutoscalerBehavior');
+  const { scaleUp, scaleDown } = decode(model, JSON.parse(json, withSmallKeys)).object;
+  if (!scaleUp && !scaleDown) return undefined;
+  return { scaleUp: scaleUp && { policies: [], ...scaleUp }, scaleDown: scaleDown && { policies: [], ...scaleDown } };
+}
+
+function rulesToV1(rules: autoscalingV2.HPAScalingRules | undefined): object | null {
+  if (!rules) return null;
+  return {
+    StabilizationWindowSeconds: rules.stabilizationWindowSeconds ?? null,
+    SelectPolicy: rules.selectPolicy ?? null,
+    Policies:
+      rules.policies?.map(({ type, value, periodSeconds }) => ({
+        Type: type,
+        Value: value,
+        PeriodSeconds: periodSeconds,
+      })) ?? null,
+    Tolerance: rules.tolerance ?? null,
+  };
 }
 
 function withAnnotations(
@@ -45,23 +84,37 @@ function withAnnotations(
 
 const without = Object.fromEntries(Object.values(carried).map((name) => [name, undefined]));
 
+/** In v2 these annotations mean nothing, and are dropped. */
+export function withoutCarried(metadata: KubeObject['metadata']): KubeObject['metadata'] {
+  return withAnnotations(metadata, without);
+}
+
 export function toV1(stored: V2): V1 {
   const { spec, status } = stored;
   const { metrics = [], behavior, ...others } = spec;
-  const cpu = metrics.find(isCpuUse);
-  const current = status?.currentMetrics?.find(({ resource }) => resource?.name === 'cpu');
   const { currentMetrics = [], conditions = [], currentReplicas = 0, ...counts } = status ?? { desiredReplicas: 0 };
+  const current = currentMetrics.findLast(({ resource }) => resource?.name === 'cpu');
   const metadata = withAnnotations(stored.metadata, {
-    [carried.metrics]: text(metrics.filter((metric) => metric !== cpu)),
-    [carried.behavior]: text(behavior),
-    [carried.currentMetrics]: text(currentMetrics.filter((metric) => metric !== current)),
-    [carried.conditions]: text(conditions),
+    [carried.metrics]: text(metrics.filter((metric) => !isCpuUse(metric)).map(metricToV1)),
+    [carried.behavior]: text(
+      behavior && { ScaleUp: rulesToV1(behavior.scaleUp), ScaleDown: rulesToV1(behavior.scaleDown) },
+    ),
+    [carried.currentMetrics]: text(currentMetrics.map(currentToV1)),
+    [carried.conditions]: text(
+      conditions.map(({ type, status: holds, lastTransitionTime = null, reason, message }) => ({
+        type,
+        status: holds,
+        lastTransitionTime,
+        reason,
+        message,
+      })),
+    ),
   });
   return {
     apiVersion: 'autoscaling/v1',
     kind: 'HorizontalPodAutoscaler',
     metadata,
-    spec: { ...others, targetCPUUtilizationPercentage: cpu?.resource?.target.averageUtilization },
+    spec: { ...others, targetCPUUtilizationPercentage: metrics.find(isCpuUse)?.resource?.target.averageUtilization },
     ...(status && {
       status: {
         ...counts,
@@ -72,41 +125,40 @@ export function toV1(stored: V2): V1 {
   };
 }
 
+function statusFromV1({ metadata, status }: V1): NonNullable<V2['status']> {
+  const { annotations = {} } = metadata;
+  const { currentCPUUtilizationPercentage: use, ...counts } = status ?? { currentReplicas: 0, desiredReplicas: 0 };
+  const cpu = { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: use } } };
+  const all = parsedList(annotations[carried.currentMetrics], modelOf('autoscaling/v1', 'MetricStatus'));
+  const conditions = parsedList(
+    annotations[carried.conditions],
+    modelOf('autoscaling/v2', 'HorizontalPodAutoscalerCondition'),
+  );
+  return {
+    ...counts,
+    currentMetrics: all?.map(currentFromV1) ?? (use === undefined ? [] : [cpu]),
+    ...(conditions?.length && { conditions }),
+  };
+}
+
 export function fromV1(object: KubeObject): V2 {
   const { metadata, spec, status } = object as V1;
   const { targetCPUUtilizationPercentage: percent, ...others } = spec;
-  const annotations = metadata.annotations ?? {};
-  const list = <T>(name: string): readonly T[] => {
-    const value = parsed(annotations[name]);
-    return Array.isArray(value) ? (value as readonly T[]) : [];
-  };
-  const behavior = parsed(annotations[carried.behavior]) as autoscalingV2.HorizontalPodAutoscalerBehavior | undefined;
-  const cpu: autoscalingV2.MetricSpec = {
+  const { annotations = {} } = metadata;
+  const behavior = parsed(annotations[carried.behavior], behaviorFromV1);
+  const cpu = {
     type: 'Resource',
     resource: { name: 'cpu', target: { type: 'Utilization', averageUtilization: percent } },
   };
-  const metrics = [...(percent === undefined ? [] : [cpu]), ...list<autoscalingV2.MetricSpec>(carried.metrics)];
-  const { currentCPUUtilizationPercentage: use, ...counts } = status ?? { currentReplicas: 0, desiredReplicas: 0 };
-  const currentCpu: autoscalingV2.MetricStatus = {
-    type: 'Resource',
-    resource: { name: 'cpu', current: { averageUtilization: use } },
-  };
-  const currentMetrics = [
-    ...(use === undefined ? [] : [currentCpu]),
-    ...list<autoscalingV2.MetricStatus>(carried.currentMetrics),
+  const metrics = [
+    ...(parsedList(annotations[carried.metrics], modelOf('autoscaling/v1', 'MetricSpec')) ?? []).map(metricFromV1),
+    ...(percent === undefined ? [] : [cpu]),
   ];
-  const conditions = list<autoscalingV2.HorizontalPodAutoscalerCondition>(carried.conditions);
   return {
     apiVersion: 'autoscaling/v2',
     kind: 'HorizontalPodAutoscaler',
-    metadata: withAnnotations(metadata, without),
+    metadata: withoutCarried(metadata),
     spec: { ...others, ...(metrics.length > 0 && { metrics }), ...(behavior && { behavior }) },
-    ...(status && {
-      status: {
-        ...counts,
-        currentMetrics,
-        ...(conditions.length > 0 && { conditions }),
-      },
-    }),
+    ...(status && { status: statusFromV1(object as V1) }),
   };
 }

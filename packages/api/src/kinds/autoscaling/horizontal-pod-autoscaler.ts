@@ -8,7 +8,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
-import { fromV1, toV1 } from './autoscaler-versions.ts';
+import { fromV1, toV1, withoutCarried } from './autoscaler-versions.ts';
 import { targetsText } from './autoscaler-targets.ts';
 import { validateAutoscaler, validateAutoscalerStatus } from './autoscaler-validation.ts';
 
@@ -45,6 +45,7 @@ function defaultAutoscaler(object: Autoscaler): Autoscaler {
   const { metrics = [], behavior } = spec;
   return {
     ...object,
+    metadata: withoutCarried(object.metadata),
     spec: {
       ...spec,
       metrics: metrics.length === 0 ? [defaultMetric] : metrics,

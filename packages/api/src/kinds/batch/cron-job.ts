@@ -24,10 +24,12 @@ function scheduleErrors(schedule: string): readonly FieldError[] {
   return 'problem' in parsed ? [invalid(field, schedule, parsed.problem)] : [];
 }
 
+/** Unlike Go, Intl ignores case and takes offsets such as `+01:00`. */
 function isTimeZone(name: string): boolean {
   try {
-    new Intl.DateTimeFormat('en', { timeZone: name });
-    return true;
+    const { timeZone } = new Intl.DateTimeFormat('en', { timeZone: name }).resolvedOptions();
+    const isAlias = timeZone.toLowerCase() !== name.toLowerCase();
+    return !/(?:^|\/)[^A-Z]/u.test(name) && (isAlias || timeZone === name);
   } catch {
     // Intl throws for a name that it does not know.
     return false;
@@ -48,13 +50,14 @@ function timeZoneErrors(name: string | undefined): readonly FieldError[] {
 /** A job's name is eleven characters longer than this name, and must fit into a label. */
 const nameMaxLength = 52;
 
-function validateCronJob({ spec }: CronJob): readonly FieldError[] {
+/** A schedule or time zone that does not change may be one that an older Kubernetes has accepted. */
+function validateCronJob({ spec }: CronJob, old?: CronJob): readonly FieldError[] {
   const { selector, manualSelector } = spec.jobTemplate.spec;
   const path = 'spec.jobTemplate.spec';
   return [
-    ...scheduleErrors(spec.schedule),
+    ...(spec.schedule === old?.spec.schedule ? [] : scheduleErrors(spec.schedule)),
     ...nonNegative('spec.startingDeadlineSeconds', spec.startingDeadlineSeconds),
-    ...timeZoneErrors(spec.timeZone),
+    ...(spec.timeZone === old?.spec.timeZone ? [] : timeZoneErrors(spec.timeZone)),
     ...oneOf('spec.concurrencyPolicy', spec.concurrencyPolicy, ['Allow', 'Forbid', 'Replace']),
     ...validateJobSpec(spec.jobTemplate.spec, path),
     ...(selector ? [invalid(`${path}.selector`, selector, '`selector` will be auto-generated')] : []),

@@ -47,5 +47,11 @@ export function withSelector(job: Job): Job {
   const labels = { ...labelsOfPods(metadata), ...spec.template.metadata?.labels };
   const matchLabels = { [uidLabel]: metadata.uid ?? '', ...spec.selector?.matchLabels };
   const template = { ...spec.template, metadata: { ...spec.template.metadata, labels } };
-  return { ...job, spec: { ...spec, selector: { ...spec.selector, matchLabels }, template } };
+  // A job that took its template's labels by default shares them, and so gets the generated ones too.
+  const isShared = metadata.labels !== undefined && metadata.labels === spec.template.metadata?.labels;
+  return {
+    ...job,
+    metadata: isShared ? { ...metadata, labels } : metadata,
+    spec: { ...spec, selector: { ...spec.selector, matchLabels }, template },
+  };
 }

@@ -99,31 +99,36 @@ export function validateJobSpec(spec: JobSpec, path: string): readonly FieldErro
 }
 
 /** A job that was copied from another one still has that one's labels, and would take its pods. */
-function ownLabelErrors({ metadata, spec }: Job): readonly FieldError[] {
+function ownLabelErrors({ metadata, spec }: Job, old: Job | undefined): readonly FieldError[] {
   if (spec.manualSelector === true || !spec.selector) return [];
   const { labels = {} } = spec.template.metadata ?? {};
   const expected = labelsOfPods(metadata);
+  // A job from before Kubernetes 1.27 lacks the labels with a prefix.
+  const isNeeded = ([name]: readonly [string, string]): boolean =>
+    !old || !name.includes('/') || old.spec.template.metadata?.labels?.[name] !== undefined;
   return [
-    ...Object.entries(expected).flatMap(([name, value]) => {
-      const field = `spec.template.metadata.labels[${name}]`;
-      if (labels[name] === value) return [];
-      const detail = `must be '${value}'`;
-      return labels[name] === undefined ? [missing(field, detail)] : [invalid(field, labels, detail)];
-    }),
+    ...Object.entries(expected)
+      .filter(isNeeded)
+      .flatMap(([name, value]) => {
+        const field = `spec.template.metadata.labels[${name}]`;
+        if (labels[name] === value) return [];
+        const detail = `must be '${value}'`;
+        return labels[name] === undefined ? [missing(field, detail)] : [invalid(field, labels, detail)];
+      }),
     ...(matchesLabels(requirementsOf(spec.selector), expected)
       ? []
       : [invalid('spec.selector', spec.selector, '`selector` not auto-generated')]),
   ];
 }
 
-export function validateJob(job: Job): readonly FieldError[] {
+export function validateJob(job: Job, old?: Job): readonly FieldError[] {
   const { spec, metadata } = job;
   const labels = spec.template.metadata?.labels;
   const { selector, completions = 0 } = spec;
   const lastPod = `${metadata.name}-${completions - 1}`;
   const isNameless = spec.completionMode === 'Indexed' && completions > 0 && dnsLabelProblems(lastPod).length > 0;
   return [
-    ...ownLabelErrors(job),
+    ...ownLabelErrors(job, old),
     ...validateJobSpec(spec, 'spec'),
     ...(selector ? validateLabelSelector(selector, 'spec.selector') : [missing('spec.selector')]),
     ...(selector && matchesLabels(requirementsOf(selector), labels ?? {})
@@ -182,7 +187,7 @@ function completionErrors({ completions, parallelism, completionMode }: JobSpec,
 
 export function validateJobUpdate(job: Job, old: Job): readonly FieldError[] {
   return [
-    ...validateJob(job),
+    ...validateJob(job, old),
     ...completionErrors(job.spec, old.spec),
     ...templateErrors(job, old),
     ...fixed.flatMap((name) => immutable(`spec.${name}`, job.spec[name], old.spec[name])),

@@ -5,10 +5,17 @@
 import type { Lease } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, text } from '../../columns.ts';
-import { forbidden, invalid } from '../../field-error.ts';
+import { invalid } from '../../field-error.ts';
 import { nonNegative } from '../../validation/checks.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
+
+/** Drops the fields of coordinated leader election, as Kubernetes does while that feature is off, its default. */
+function uncoordinated(lease: Lease): Lease {
+  if (lease.spec?.strategy === undefined && lease.spec?.preferredHolder === undefined) return lease;
+  const { strategy: _, preferredHolder: _holder, ...spec } = lease.spec;
+  return { ...lease, spec };
+}
 
 export const leases = defineKind<Lease>({
   group: 'coordination.k8s.io',
@@ -18,6 +25,7 @@ export const leases = defineKind<Lease>({
   namespaced: true,
   model: modelOf('coordination/v1', 'Lease'),
   nameRule: dnsSubdomainProblems,
+  takesPlainFinalizers: true,
   columns: [
     nameColumn,
     text({ name: 'Holder', description: 'Who holds the lease.' }, ({ spec }) => spec?.holderIdentity ?? ''),
@@ -28,9 +36,11 @@ export const leases = defineKind<Lease>({
       ? []
       : [invalid('spec.leaseDurationSeconds', spec?.leaseDurationSeconds, 'must be greater than 0')]),
     ...nonNegative('spec.leaseTransitions', spec?.leaseTransitions),
-    ...(spec?.preferredHolder && !spec.strategy
-      ? [forbidden('spec.preferredHolder', 'may only be specified if `strategy` is defined')]
-      : []),
   ],
-  strategy: { allowUnconditionalUpdate: false, allowCreateOnUpdate: true },
+  strategy: {
+    allowUnconditionalUpdate: false,
+    allowCreateOnUpdate: true,
+    prepareForCreate: uncoordinated,
+    prepareForUpdate: uncoordinated,
+  },
 });

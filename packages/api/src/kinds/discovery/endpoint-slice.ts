@@ -8,15 +8,21 @@ import { deepEqual } from '../../object-rules.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { endpointIpErrors, ipErrors } from '../../validation/addresses.ts';
-import { each, knownValue, oneOf, optionalFormatted, repeated } from '../../validation/checks.ts';
-import { immutable, invalidAll } from '../../validation/metadata.ts';
+import { each, givenFormatted, knownValue, oneOf, optionalFormatted, repeated } from '../../validation/checks.ts';
+import { immutable } from '../../validation/metadata.ts';
 import { isIP } from 'node:net';
 import { defineKind } from '../../registration/define-kind.ts';
-import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
+import {
+  dnsLabelProblems,
+  dnsSubdomainProblems,
+  labelValueProblems,
+  qualifiedNameProblems,
+} from '../../validation/names.ts';
 
 const endpointsMax = 1000;
 const addressesMax = 100;
 const portsMax = 20_000;
+const hintsMax = 8;
 const shownMax = 3;
 
 /** `a,b,c + 2 more...` */
@@ -59,14 +65,29 @@ function addressErrors(address: string, type: string, path: string, listPath: st
   ];
 }
 
-function endpointErrors({ addresses, nodeName, hostname }: Endpoint, path: string, type: string) {
+function hintErrors(
+  hints: readonly { readonly name: string }[] | undefined,
+  path: string,
+  format: (name: string) => readonly string[],
+): readonly FieldError[] {
+  if (hints && hints.length > hintsMax) return [tooMany(path, hints.length, hintsMax)];
+  const again = repeated(hints, ({ name }) => `name ${name}`);
+  return each(hints, path, ({ name }, at, index) => [
+    ...(again.has(index) ? [duplicate(`${at}.name`, name)] : []),
+    ...givenFormatted(`${at}.name`, name, format),
+  ]);
+}
+
+function endpointErrors({ addresses, nodeName, hostname, hints }: Endpoint, path: string, type: string) {
   const field = `${path}.addresses`;
   return [
     ...(addresses.length === 0 ? [missing(field, 'must contain at least 1 address')] : []),
     ...(addresses.length > addressesMax ? [tooMany(field, addresses.length, addressesMax)] : []),
     ...each(addresses, field, (address, at) => addressErrors(address, type, at, field)),
-    ...(nodeName === undefined ? [] : invalidAll(`${path}.nodeName`, nodeName, dnsSubdomainProblems(nodeName))),
-    ...(hostname === undefined ? [] : invalidAll(`${path}.hostname`, hostname, dnsLabelProblems(hostname))),
+    ...givenFormatted(`${path}.nodeName`, nodeName, dnsSubdomainProblems),
+    ...givenFormatted(`${path}.hostname`, hostname, dnsLabelProblems),
+    ...hintErrors(hints?.forZones, `${path}.hints.forZones`, labelValueProblems),
+    ...hintErrors(hints?.forNodes, `${path}.hints.forNodes`, dnsSubdomainProblems),
   ];
 }
 
@@ -77,7 +98,7 @@ function portErrors(ports: EndpointSlice['ports']): readonly FieldError[] {
     ...optionalFormatted(`${at}.name`, name, dnsLabelProblems),
     ...(again.has(index) ? [duplicate(`${at}.name`, name)] : []),
     ...knownValue(`${at}.protocol`, protocol, protocols),
-    ...optionalFormatted(`${at}.appProtocol`, appProtocol, qualifiedNameProblems),
+    ...givenFormatted(`${at}.appProtocol`, appProtocol, qualifiedNameProblems),
   ]);
 }
 
@@ -90,6 +111,14 @@ function validateSlice({ addressType, endpoints, ports }: EndpointSlice, old?: E
       ? [tooMany('endpoints', endpoints.length, endpointsMax)]
       : each(isSettled ? [] : endpoints, 'endpoints', (endpoint, at) => endpointErrors(endpoint, at, addressType))),
   ];
+}
+
+/** Only v1beta1 could write `deprecatedTopology`. It stays until the endpoints change. */
+function withoutTopology(slice: EndpointSlice, old?: EndpointSlice): EndpointSlice {
+  const { endpoints } = slice;
+  if (!endpoints.some(({ deprecatedTopology }) => deprecatedTopology) || deepEqual(endpoints, old?.endpoints))
+    return slice;
+  return { ...slice, endpoints: endpoints.map((endpoint) => ({ ...endpoint, deprecatedTopology: undefined })) };
 }
 
 export const endpointSlices = defineKind<EndpointSlice>({
@@ -110,8 +139,10 @@ export const endpointSlices = defineKind<EndpointSlice>({
     ...validateSlice(object, old),
     ...immutable('addressType', object.addressType, old.addressType),
   ],
+  warnings: ({ addressType }) => (addressType === 'FQDN' ? ['spec.addressType: FQDN endpoints are deprecated'] : []),
   raisesGeneration: (object, old) => {
     const counted = ({ metadata, ...rest }: EndpointSlice): unknown => ({ ...rest, labels: metadata.labels });
     return !deepEqual(counted(object), counted(old));
   },
+  strategy: { prepareForCreate: withoutTopology, prepareForUpdate: withoutTopology },
 });

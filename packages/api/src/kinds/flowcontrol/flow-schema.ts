@@ -3,7 +3,7 @@ import { ageColumn, integer, nameColumn, none, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { changed, withOldMetadata } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, notEmpty, repeated, wildcardAlone } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
@@ -176,4 +176,5 @@ export const flowSchemas = defineKind<v1.FlowSchema>({
   validate: validateSchema,
   validateStatusUpdate: ({ status }) => flowConditionErrors(status?.conditions),
   raisesGeneration: changed('spec'),
+  strategy: { prepareForStatusUpdate: withOldMetadata },
 });

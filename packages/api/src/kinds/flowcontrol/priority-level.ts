@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { Cell, Column } from '../../kind.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { changed, withOldMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { within } from '../../validation/checks.ts';
@@ -148,4 +148,5 @@ export const priorityLevelConfigurations = defineKind<Level>({
   validate: validateLevel,
   validateStatusUpdate: ({ status }) => flowConditionErrors(status?.conditions),
   raisesGeneration: changed('spec'),
+  strategy: { prepareForStatusUpdate: withOldMetadata },
 });

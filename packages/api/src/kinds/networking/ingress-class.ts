@@ -5,7 +5,7 @@ import { type FieldError, forbidden, missing, tooLong } from '../../field-error.
 import type { IngressClass, IngressClassParametersReference } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { domainPrefixedPath, formatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
+import { domainPrefixedPath, formatted, givenFormatted, knownValue } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 
@@ -14,14 +14,14 @@ const controllerMaxLength = 250;
 function parameterErrors({ apiGroup, kind, name, scope = '', namespace }: IngressClassParametersReference) {
   const path = 'spec.parameters';
   return [
-    ...optionalFormatted(`${path}.apiGroup`, apiGroup, dnsSubdomainProblems),
+    ...givenFormatted(`${path}.apiGroup`, apiGroup, dnsSubdomainProblems),
     ...formatted(`${path}.kind`, kind, pathSegmentProblems),
     ...formatted(`${path}.name`, name, pathSegmentProblems),
     ...knownValue(`${path}.scope`, scope, ['Cluster', 'Namespace']),
     ...(scope === 'Namespace' && namespace === undefined
       ? [missing(`${path}.namespace`, "`parameters.scope` is set to 'Namespace'")]
       : []),
-    ...(scope === 'Namespace' ? optionalFormatted(`${path}.namespace`, namespace, dnsLabelProblems) : []),
+    ...(scope === 'Namespace' ? givenFormatted(`${path}.namespace`, namespace, dnsLabelProblems) : []),
     ...(scope === 'Cluster' && namespace !== undefined
       ? [forbidden(`${path}.namespace`, "`parameters.scope` is set to 'Cluster'")]
       : []),

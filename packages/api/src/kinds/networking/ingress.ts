@@ -7,7 +7,7 @@ import type { HTTPIngressPath, Ingress, IngressBackend, IngressRule } from '../.
 import { changed } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { ipErrors } from '../../validation/addresses.ts';
-import { each, formatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
+import { each, formatted, givenFormatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -23,7 +23,7 @@ function backendErrors({ service, resource }: IngressBackend, path: string): rea
   if (service && resource) return [invalid(path, '', 'cannot set both resource and service backends')];
   if (resource) {
     return [
-      ...optionalFormatted(`${path}.resource.apiGroup`, resource.apiGroup, dnsSubdomainProblems),
+      ...givenFormatted(`${path}.resource.apiGroup`, resource.apiGroup, dnsSubdomainProblems),
       ...formatted(`${path}.resource.kind`, resource.kind, pathSegmentProblems),
       ...formatted(`${path}.resource.name`, resource.name, pathSegmentProblems),
     ];
@@ -90,9 +90,7 @@ function validateIngress({ spec }: Ingress): readonly FieldError[] {
       ...each(hosts, `${path}.hosts`, (host, at) => hostErrors(host, at)),
       ...optionalFormatted(`${path}.secretName`, secretName, dnsSubdomainProblems),
     ]),
-    ...(ingressClassName === undefined
-      ? []
-      : invalidAll('spec.ingressClassName', ingressClassName, dnsSubdomainProblems(ingressClassName))),
+    ...givenFormatted('spec.ingressClassName', ingressClassName, dnsSubdomainProblems),
   ];
 }
 

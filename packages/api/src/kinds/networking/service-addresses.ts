@@ -49,7 +49,10 @@ export const ipAddresses = defineKind<IPAddress>({
     }),
   ],
   validate: parentErrors,
-  validateUpdate: (object, old) => immutable('spec.parentRef', object.spec.parentRef, old.spec.parentRef),
+  validateUpdate: (object, old) => [
+    ...parentErrors(object),
+    ...immutable('spec.parentRef', object.spec.parentRef, old.spec.parentRef),
+  ],
 });
 
 function rangesErrors({ spec }: ServiceCIDR): readonly FieldError[] {
@@ -70,6 +73,17 @@ function rangesErrors({ spec }: ServiceCIDR): readonly FieldError[] {
   ];
 }
 
+/** Ranges never change, but a range of the other family may be added. */
+function rangeChangeErrors(object: ServiceCIDR, old: ServiceCIDR): readonly FieldError[] {
+  const [{ cidrs = [] }, { cidrs: before = [] }] = [object.spec, old.spec];
+  const isAdded = before.length === 1 && cidrs.length === 2;
+  if (cidrs.length !== before.length && !isAdded) return immutable('spec.cidrs', cidrs, before);
+  return [
+    ...each(before, 'spec.cidrs', (cidr, path, index) => immutable(path, cidrs[index], cidr)),
+    ...(isAdded ? rangesErrors(object) : []),
+  ];
+}
+
 export const serviceCidrs = defineKind<ServiceCIDR>({
   ...shared,
   kind: 'ServiceCIDR',
@@ -82,6 +96,6 @@ export const serviceCidrs = defineKind<ServiceCIDR>({
     ageColumn,
   ],
   validate: rangesErrors,
-  validateUpdate: (object, old) => immutable('spec.cidrs', object.spec.cidrs, old.spec.cidrs),
+  validateUpdate: rangeChangeErrors,
   strategy: { prepareForStatusUpdate: withOldMetadata },
 });

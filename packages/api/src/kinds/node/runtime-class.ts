@@ -1,7 +1,7 @@
 /** RuntimeClasses: they choose the runtime of a pod's containers. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { duplicate } from '../../field-error.ts';
+import { type FieldError, duplicate } from '../../field-error.ts';
 import type { RuntimeClass } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { validateOverhead } from '../../pod/validate-resources.ts';
@@ -9,6 +9,22 @@ import { validateTolerations } from '../../pod/validate-scheduling.ts';
 import { each, formatted, repeated } from '../../validation/checks.ts';
 import { immutable, validateLabels } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
+
+function validateClass({ handler, overhead, scheduling }: RuntimeClass): readonly FieldError[] {
+  const { nodeSelector, tolerations } = scheduling ?? {};
+  const again = repeated(tolerations, ({ key, operator, value, effect }) =>
+    JSON.stringify([key, operator, value, effect]),
+  );
+  return [
+    ...formatted('handler', handler, dnsLabelProblems),
+    ...validateOverhead(overhead?.podFixed, 'overhead'),
+    ...validateLabels(nodeSelector, 'scheduling.nodeSelector'),
+    ...validateTolerations(tolerations, 'scheduling.tolerations'),
+    ...each(tolerations, 'scheduling.tolerations', (toleration, path, index) =>
+      again.has(index) ? [duplicate(path, toleration)] : [],
+    ),
+  ];
+}
 
 export const runtimeClasses = defineKind<RuntimeClass>({
   group: 'node.k8s.io',
@@ -18,26 +34,13 @@ export const runtimeClasses = defineKind<RuntimeClass>({
   namespaced: false,
   model: modelOf('node/v1', 'RuntimeClass'),
   nameRule: dnsSubdomainProblems,
+  takesPlainFinalizers: true,
   columns: [
     nameColumn,
     text({ name: 'Handler', description: 'What the node calls it.' }, ({ handler }) => handler),
     ageColumn,
   ],
-  validate: ({ handler, overhead, scheduling }) => {
-    const { nodeSelector, tolerations } = scheduling ?? {};
-    const again = repeated(tolerations, ({ key, operator, value, effect }) =>
-      JSON.stringify([key, operator, value, effect]),
-    );
-    return [
-      ...formatted('handler', handler, dnsLabelProblems),
-      ...validateOverhead(overhead?.podFixed, 'overhead'),
-      ...validateLabels(nodeSelector, 'scheduling.nodeSelector'),
-      ...validateTolerations(tolerations, 'scheduling.tolerations'),
-      ...each(tolerations, 'scheduling.tolerations', (toleration, path, index) =>
-        again.has(index) ? [duplicate(path, toleration)] : [],
-      ),
-    ];
-  },
-  validateUpdate: (object, old) => immutable('handler', object.handler, old.handler),
+  validate: validateClass,
+  validateUpdate: (object, old) => [...validateClass(object), ...immutable('handler', object.handler, old.handler)],
   strategy: { allowCreateOnUpdate: true, allowUnconditionalUpdate: false },
 });

@@ -8,7 +8,7 @@ import { modelOf } from '../../schema/model-of.ts';
 import { atMostAll, countOrPercent, knownValue, nonNegative } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
-import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { pathSegmentProblems } from '../../validation/names.ts';
 
 function limitErrors(field: string, value: IntOrString | undefined): readonly FieldError[] {
   return value === undefined ? [] : [...countOrPercent(field, value), ...atMostAll(field, value)];
@@ -39,7 +39,8 @@ export const podDisruptionBudgets = defineKind<PodDisruptionBudget>({
   shortNames: ['pdb'],
   namespaced: true,
   model: modelOf('policy/v1', 'PodDisruptionBudget'),
-  nameRule: dnsSubdomainProblems,
+  nameRule: pathSegmentProblems,
+  takesPlainFinalizers: true,
   columns: [
     nameColumn,
     text({ name: 'Min Available', description: 'How many pods must stay.' }, ({ spec }) =>

@@ -1,23 +1,32 @@
-/** Which devices a claim asks for. Expressions in CEL are not compiled here. */
+/** Which devices a claim asks for. */
 import { isRecord } from '@flotilla/base';
-import { type FieldError, duplicate, invalid, missing, notSupported, tooLong, tooMany } from '../../field-error.ts';
+import { type FieldError, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
-import { each, notEmpty, repeated } from '../../validation/checks.ts';
-import { invalidAll } from '../../validation/metadata.ts';
-import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { each, formatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
+import { dnsSubdomainProblems, labelValueProblems, qualifiedNameProblems } from '../../validation/names.ts';
+import { byName, byValue, listErrors } from './device-lists.ts';
 import { driverErrors, fullAttributeErrors, wordErrors } from './device-names.ts';
+import { selectorErrors } from './device-selectors.ts';
 
-/** The most requests, constraints, settings and selectors. */
-const itemsMax = 32;
 const alternativesMax = 8;
-const expressionMaxBytes = 10 * 1024;
-const parametersMaxBytes = 10 * 1024;
+const rawMaxBytes = 10 * 1024;
+
+export const taintEffects = ['NoExecute', 'NoSchedule', 'None'];
 
 type Wanted = Pick<v1.ExactDeviceRequest, 'deviceClassName' | 'selectors' | 'allocationMode' | 'count' | 'tolerations'>;
 
+export function defaultTolerations<T extends Pick<Wanted, 'tolerations'>>(owner: T): T {
+  const tolerations = owner.tolerations?.map((one) => ({ ...one, operator: one.operator ?? 'Equal' }));
+  return tolerations ? { ...owner, tolerations } : owner;
+}
+
 function defaultWanted<W extends Wanted>(wanted: W): W {
   const allocationMode = wanted.allocationMode || 'ExactCount';
-  return { ...wanted, allocationMode, ...(allocationMode === 'ExactCount' && { count: wanted.count || 1 }) };
+  return {
+    ...defaultTolerations(wanted),
+    allocationMode,
+    ...(allocationMode === 'ExactCount' && { count: wanted.count || 1 }),
+  };
 }
 
 export function defaultClaim<S extends v1.ResourceClaimSpec>(spec: S): S {
@@ -27,24 +36,6 @@ export function defaultClaim<S extends v1.ResourceClaimSpec>(spec: S): S {
     ...(request.firstAvailable && { firstAvailable: request.firstAvailable.map(defaultWanted) }),
   }));
   return { ...spec, devices: { ...spec.devices, requests } };
-}
-
-export function countErrors(items: readonly unknown[] | undefined, path: string, max = itemsMax) {
-  const count = items?.length ?? 0;
-  return count > max ? [tooMany(path, count, max)] : [];
-}
-
-export function selectorErrors(selectors: readonly v1.DeviceSelector[] | undefined, path: string) {
-  return [
-    ...countErrors(selectors, path),
-    ...each(selectors, path, ({ cel }, at) => {
-      if (!cel) return [missing(`${at}.cel`)];
-      const isLong = Buffer.byteLength(cel.expression) > expressionMaxBytes;
-      return isLong
-        ? [tooLong(`${at}.cel.expression`, expressionMaxBytes)]
-        : notEmpty(`${at}.cel.expression`, cel.expression);
-    }),
-  ];
 }
 
 function amountErrors({ allocationMode = '', count = 0 }: Wanted, path: string): readonly FieldError[] {
@@ -59,32 +50,40 @@ function amountErrors({ allocationMode = '', count = 0 }: Wanted, path: string):
   }
 }
 
-function wantedErrors(wanted: Wanted, path: string): readonly FieldError[] {
-  const { deviceClassName } = wanted;
+function tolerationErrors({ key, operator, value = '', effect }: v1.DeviceToleration, path: string) {
   return [
-    ...(deviceClassName === ''
-      ? [missing(`${path}.deviceClassName`)]
-      : invalidAll(`${path}.deviceClassName`, deviceClassName, dnsSubdomainProblems(deviceClassName))),
+    ...optionalFormatted(`${path}.key`, key, qualifiedNameProblems),
+    ...knownValue(`${path}.operator`, operator, ['Equal', 'Exists']),
+    ...(operator === 'Exists' && value !== ''
+      ? [invalid(`${path}.value`, value, 'must be empty for operator `Exists`')]
+      : []),
+    ...(operator === 'Equal' ? optionalFormatted(`${path}.value`, value, labelValueProblems) : []),
+    ...knownValue(`${path}.effect`, effect, taintEffects),
+  ];
+}
+
+function wantedErrors(wanted: Wanted, path: string): readonly FieldError[] {
+  return [
+    ...formatted(`${path}.deviceClassName`, wanted.deviceClassName, dnsSubdomainProblems),
     ...selectorErrors(wanted.selectors, `${path}.selectors`),
     ...amountErrors(wanted, path),
+    ...each(wanted.tolerations, `${path}.tolerations`, tolerationErrors),
   ];
 }
 
 function requestErrors({ name, exactly, firstAvailable = [] }: v1.DeviceRequest, path: string): readonly FieldError[] {
   const one = 'exactly one of `exactly` or `firstAvailable` is required';
-  const again = repeated(firstAvailable, (alternative) => alternative.name);
-  const at = `${path}.firstAvailable`;
   return [
     ...wordErrors(`${path}.name`, name),
     ...(!exactly && firstAvailable.length === 0 ? [missing(path, one)] : []),
     ...(exactly && firstAvailable.length > 0 ? [invalid(path, null, `${one}, but multiple fields are set`)] : []),
     ...(exactly ? wantedErrors(exactly, `${path}.exactly`) : []),
-    ...countErrors(firstAvailable, at, alternativesMax),
-    ...each(firstAvailable, at, (alternative, place, index) => [
-      ...wordErrors(`${place}.name`, alternative.name),
-      ...wantedErrors(alternative, place),
-      ...(again.has(index) ? [duplicate(place, alternative.name)] : []),
-    ]),
+    ...listErrors(
+      firstAvailable,
+      `${path}.firstAvailable`,
+      (alternative, at) => [...wordErrors(`${at}.name`, alternative.name), ...wantedErrors(alternative, at)],
+      { ...byName, max: alternativesMax },
+    ),
   ];
 }
 
@@ -102,30 +101,26 @@ export function referenceErrors(reference: string, path: string, known: Readonly
 }
 
 function referenceListErrors(references: readonly string[] | undefined, path: string, known: ReadonlySet<string>) {
-  const again = repeated(references, (name) => name);
-  return [
-    ...countErrors(references, path),
-    ...each(references, path, (name, at, index) => [
-      ...referenceErrors(name, at, known),
-      ...(again.has(index) ? [duplicate(at, name)] : []),
-    ]),
-  ];
+  return listErrors(references, path, (name, at) => referenceErrors(name, at, known), byValue);
+}
+
+/** A JSON object that only the driver understands. */
+export function rawErrors(field: string, raw: unknown): readonly FieldError[] {
+  if (raw === undefined || raw === null) return [missing(field)];
+  if (Buffer.byteLength(JSON.stringify(raw)) > rawMaxBytes) return [tooLong(field, rawMaxBytes)];
+  return isRecord(raw) ? [] : [invalid(field, '<value omitted>', 'must be a valid JSON object')];
 }
 
 export function settingErrors({ opaque }: v1.DeviceConfiguration, path: string): readonly FieldError[] {
   if (!opaque) return [missing(`${path}.opaque`)];
-  const { driver, parameters } = opaque;
-  const at = `${path}.opaque.parameters`;
   return [
-    ...driverErrors(`${path}.opaque.driver`, driver),
-    ...(parameters === undefined || parameters === null ? [missing(at)] : []),
-    ...(isRecord(parameters) || parameters === undefined || parameters === null
-      ? []
-      : [invalid(at, '<value omitted>', 'must be a valid JSON object')]),
-    ...(Buffer.byteLength(JSON.stringify(parameters ?? null)) > parametersMaxBytes
-      ? [tooLong(at, parametersMaxBytes)]
-      : []),
+    ...driverErrors(`${path}.opaque.driver`, opaque.driver),
+    ...rawErrors(`${path}.opaque.parameters`, opaque.parameters),
   ];
+}
+
+export function claimSettingErrors(setting: v1.DeviceClaimConfiguration, path: string, known: ReadonlySet<string>) {
+  return [...referenceListErrors(setting.requests, `${path}.requests`, known), ...settingErrors(setting, path)];
 }
 
 function constraintErrors(constraint: v1.DeviceConstraint, path: string, known: ReadonlySet<string>) {
@@ -142,21 +137,9 @@ function constraintErrors(constraint: v1.DeviceConstraint, path: string, known: 
 export function claimErrors({ devices }: v1.ResourceClaimSpec, path: string): readonly FieldError[] {
   const at = `${path}.devices`;
   const known = requestNames(devices);
-  const again = repeated(devices.requests, ({ name }) => name);
   return [
-    ...countErrors(devices.requests, `${at}.requests`),
-    ...each(devices.requests, `${at}.requests`, (request, place, index) => [
-      ...requestErrors(request, place),
-      ...(again.has(index) ? [duplicate(place, request.name)] : []),
-    ]),
-    ...countErrors(devices.constraints, `${at}.constraints`),
-    ...each(devices.constraints, `${at}.constraints`, (constraint, place) =>
-      constraintErrors(constraint, place, known),
-    ),
-    ...countErrors(devices.config, `${at}.config`),
-    ...each(devices.config, `${at}.config`, (setting, place) => [
-      ...referenceListErrors(setting.requests, `${place}.requests`, known),
-      ...settingErrors(setting, place),
-    ]),
+    ...listErrors(devices.requests, `${at}.requests`, requestErrors, byName),
+    ...listErrors(devices.constraints, `${at}.constraints`, (one, place) => constraintErrors(one, place, known)),
+    ...listErrors(devices.config, `${at}.config`, (one, place) => claimSettingErrors(one, place, known)),
   ];
 }

@@ -1,10 +1,18 @@
 /** How drivers, their pools, and what they say of devices are named. */
 import { type FieldError, invalid, missing, tooLong } from '../../field-error.ts';
+import type { resourceV1 as v1 } from '../../object.ts';
 import { invalidAll } from '../../validation/metadata.ts';
-import { dnsLabelProblems, dnsSubdomainProblems, identifierProblems } from '../../validation/names.ts';
+import {
+  dnsLabelProblems,
+  dnsSubdomainProblems,
+  identifierProblems,
+  qualifiedNameProblems,
+} from '../../validation/names.ts';
+import { byValue, listErrors } from './device-lists.ts';
 
 const driverMaxLength = 63;
 const poolMaxLength = 253;
+const bindingConditionsMax = 4;
 
 export function driverErrors(field: string, driver: string): readonly FieldError[] {
   if (driver === '') return [missing(field)];
@@ -49,5 +57,32 @@ export function fullAttributeErrors(field: string, name: string): readonly Field
       ? []
       : [invalid(field, name, 'a fully qualified name must be a domain and a name separated by a slash')]),
     ...attributeErrors(field, name),
+  ];
+}
+
+/** The conditions that say whether a pod may be bound to a device yet, and those that say that it never will. */
+export function bindingErrors(
+  conditions: Pick<v1.Device, 'bindingConditions' | 'bindingFailureConditions'>,
+  path: string,
+): readonly FieldError[] {
+  const { bindingConditions: ready, bindingFailureConditions: failed } = conditions;
+  const [readyPath, failedPath] = [`${path}.bindingConditions`, `${path}.bindingFailureConditions`];
+  const rules = { ...byValue, max: bindingConditionsMax };
+  const nameErrors = (name: string, at: string) => invalidAll(at, name, qualifiedNameProblems(name));
+  const overlap = 'bindingFailureConditions must not overlap with bindingConditions';
+  return [
+    ...listErrors(ready, readyPath, nameErrors, rules),
+    ...listErrors(
+      failed,
+      failedPath,
+      (name, at) => [...nameErrors(name, at), ...(ready?.includes(name) ? [invalid(at, name, overlap)] : [])],
+      rules,
+    ),
+    ...(failed && !ready
+      ? [invalid(readyPath, null, 'bindingConditions are required to use bindingFailureConditions')]
+      : []),
+    ...(ready && !failed
+      ? [invalid(failedPath, null, 'bindingFailureConditions are required to use bindingConditions')]
+      : []),
   ];
 }

@@ -1,16 +1,23 @@
 /** ResourceSlices: the devices that a driver has, and on which nodes. */
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, duplicate, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
+import { type FieldError, invalid, missing, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { each, repeated } from '../../validation/checks.ts';
+import { formatted, oneOf } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
-import { dnsSubdomainProblems, labelValueProblems, qualifiedNameProblems } from '../../validation/names.ts';
-import { countErrors } from './device-claim.ts';
-import { attributeErrors, driverErrors, poolErrors, wordErrors } from './device-names.ts';
+import {
+  dnsLabelProblems,
+  dnsSubdomainProblems,
+  labelValueProblems,
+  qualifiedNameProblems,
+} from '../../validation/names.ts';
+import { requestPolicyErrors } from './device-capacity.ts';
+import { taintEffects } from './device-claim.ts';
+import { byName, listErrors } from './device-lists.ts';
+import { attributeErrors, bindingErrors, driverErrors, poolErrors, wordErrors } from './device-names.ts';
 import { devicesShared } from './resource-claims.ts';
 
 const devicesMax = 128;
@@ -20,6 +27,8 @@ const factsMax = 32;
 const valueMaxBytes = 64;
 const taintsMax = 16;
 const counterSetsMax = 8;
+const consumedSetsMax = 2;
+const countersMax = 32;
 
 /** The nodes that can use a slice, or one device of it. */
 type Place = Pick<v1.ResourceSliceSpec, 'nodeName' | 'nodeSelector' | 'allNodes' | 'perDeviceNodeSelection'>;
@@ -31,7 +40,6 @@ function placesOf(place: Place): readonly string[] {
 
 function placeErrors(place: Place, path: string): readonly FieldError[] {
   const { nodeName, nodeSelector } = place;
-  const terms = nodeSelector?.nodeSelectorTerms;
   const isFalse = (field: 'allNodes' | 'perDeviceNodeSelection'): readonly FieldError[] =>
     place[field] === false ? [invalid(`${path}.${field}`, false, 'must be either unset or set to true')] : [];
   return [
@@ -39,9 +47,6 @@ function placeErrors(place: Place, path: string): readonly FieldError[] {
       ? [invalid(`${path}.nodeName`, nodeName, 'must be either unset or set to a non-empty string')]
       : invalidAll(`${path}.nodeName`, nodeName, nodeName === undefined ? [] : dnsSubdomainProblems(nodeName))),
     ...nodeSelectorErrors(nodeSelector, `${path}.nodeSelector`),
-    ...(terms !== undefined && terms.length !== 1
-      ? [invalid(`${path}.nodeSelector.nodeSelectorTerms`, terms, 'must have exactly one node selector term')]
-      : []),
     ...isFalse('allNodes'),
     ...isFalse('perDeviceNodeSelection'),
   ];
@@ -51,8 +56,12 @@ function slicePlaceErrors(spec: v1.ResourceSliceSpec): readonly FieldError[] {
   const one = `exactly one of ${placeFields.map((field) => `\`${field}\``).join(', ')} is required`;
   const places = placesOf(spec);
   const named = `{${places.map((field) => `\`${field}\``).join(', ')}}`;
+  const terms = spec.nodeSelector?.nodeSelectorTerms;
   return [
     ...placeErrors(spec, 'spec'),
+    ...(terms !== undefined && terms.length !== 1
+      ? [invalid('spec.nodeSelector.nodeSelectorTerms', terms, 'must have exactly one node selector term')]
+      : []),
     ...(places.length === 0 ? [missing('spec', one)] : []),
     ...(places.length > 1 ? [invalid('spec', named, `${one}, but multiple fields are set`)] : []),
   ];
@@ -63,7 +72,9 @@ function devicePlaceErrors(device: v1.Device, path: string, isPerDevice: boolean
   const fields = '`nodeName`, `nodeSelector`';
   if (!isPerDevice) {
     const alone = `${fields} and \`allNodes\` can only be set if \`perDeviceNodeSelection\` is set to true in the ResourceSlice spec`;
-    return places.length > 0 ? [invalid(path, null, alone)] : [];
+    return (device.nodeName ?? device.nodeSelector ?? device.allNodes) === undefined
+      ? []
+      : [invalid(path, null, alone)];
   }
   const one = `exactly one of ${fields}, or \`allNodes\` is required when \`perDeviceNodeSelection\` is set to true in the ResourceSlice spec`;
   return [
@@ -74,12 +85,10 @@ function devicePlaceErrors(device: v1.Device, path: string, isPerDevice: boolean
 }
 
 function taintErrors({ key, value = '', effect }: v1.DeviceTaint, path: string): readonly FieldError[] {
-  const effects = ['NoExecute', 'NoSchedule', 'None'];
   return [
     ...invalidAll(`${path}.key`, key, qualifiedNameProblems(key)),
     ...invalidAll(`${path}.value`, value, labelValueProblems(value)),
-    ...(effect === '' ? [missing(`${path}.effect`)] : []),
-    ...(effect === '' || effects.includes(effect) ? [] : [notSupported(`${path}.effect`, effect, effects)]),
+    ...oneOf(`${path}.effect`, effect, taintEffects),
   ];
 }
 
@@ -104,6 +113,13 @@ function valueErrors(attribute: v1.DeviceAttribute, path: string): readonly Fiel
   ];
 }
 
+function counterErrors(counters: v1.CounterSet['counters'], path: string): readonly FieldError[] {
+  const names = Object.keys(counters);
+  if (names.length === 0) return [missing(path)];
+  if (names.length > countersMax) return [tooMany(path, names.length, countersMax)];
+  return names.flatMap((name) => wordErrors(path, name));
+}
+
 function deviceErrors(device: v1.Device, path: string): readonly FieldError[] {
   const { attributes = {}, capacity = {}, taints, consumesCounters } = device;
   const count = Object.keys(attributes).length + Object.keys(capacity).length;
@@ -115,13 +131,21 @@ function deviceErrors(device: v1.Device, path: string): readonly FieldError[] {
       ...attributeErrors(`${path}.attributes`, name),
       ...valueErrors(attribute, `${path}.attributes[${name}]`),
     ]),
-    ...Object.keys(capacity).flatMap((name) => attributeErrors(`${path}.capacity[${name}]`, name)),
-    ...countErrors(taints, `${path}.taints`, taintsMax),
-    ...each(taints, `${path}.taints`, taintErrors),
-    ...each(consumesCounters, `${path}.consumesCounters`, ({ counterSet, counters }, at) => [
-      ...(counterSet === '' ? [missing(`${at}.counterSet`)] : wordErrors(`${at}.counterSet`, counterSet)),
-      ...(Object.keys(counters).length === 0 ? [missing(`${at}.counters`)] : []),
+    ...Object.entries(capacity).flatMap(([name, amount]) => [
+      ...attributeErrors(`${path}.capacity[${name}]`, name),
+      ...requestPolicyErrors(amount, `${path}.capacity[${name}].requestPolicy`, device),
     ]),
+    ...listErrors(taints, `${path}.taints`, taintErrors, { max: taintsMax }),
+    ...listErrors(
+      consumesCounters,
+      `${path}.consumesCounters`,
+      ({ counterSet, counters }, at) => [
+        ...formatted(`${at}.counterSet`, counterSet, dnsLabelProblems),
+        ...counterErrors(counters, `${at}.counters`),
+      ],
+      { max: consumedSetsMax, keyOf: ({ counterSet }) => counterSet },
+    ),
+    ...bindingErrors(device, path),
   ];
 }
 
@@ -131,29 +155,12 @@ function isRich({ taints = [], consumesCounters = [], attributes = {} }: v1.Devi
 }
 
 function devicesErrors({ devices = [], perDeviceNodeSelection = false }: v1.ResourceSliceSpec): readonly FieldError[] {
-  const again = repeated(devices, ({ name }) => name);
-  return [
-    ...countErrors(devices, 'spec.devices', devices.some(isRich) ? richDevicesMax : devicesMax),
-    ...each(devices, 'spec.devices', (device, path, index) => [
-      ...deviceErrors(device, path),
-      ...devicePlaceErrors(device, path, perDeviceNodeSelection),
-      ...(again.has(index) ? [duplicate(path, device.name)] : []),
-    ]),
-  ];
-}
-
-function counterErrors(sets: readonly v1.CounterSet[] | undefined): readonly FieldError[] {
-  const path = 'spec.sharedCounters';
-  const again = repeated(sets, ({ name }) => name);
-  return [
-    ...countErrors(sets, path, counterSetsMax),
-    ...each(sets, path, ({ name, counters }, at, index) => [
-      ...(name === '' ? [missing(`${at}.name`)] : wordErrors(`${at}.name`, name)),
-      ...(Object.keys(counters).length === 0 ? [missing(`${at}.counters`)] : []),
-      ...Object.keys(counters).flatMap((counter) => wordErrors(`${at}.counters`, counter)),
-      ...(again.has(index) ? [duplicate(at, name)] : []),
-    ]),
-  ];
+  return listErrors(
+    devices,
+    'spec.devices',
+    (device, path) => [...deviceErrors(device, path), ...devicePlaceErrors(device, path, perDeviceNodeSelection)],
+    { ...byName, max: devices.some(isRich) ? richDevicesMax : devicesMax },
+  );
 }
 
 function validateSlice({ spec }: v1.ResourceSlice): readonly FieldError[] {
@@ -168,7 +175,15 @@ function validateSlice({ spec }: v1.ResourceSlice): readonly FieldError[] {
       ? [invalid('spec', '', 'only one of `sharedCounters` or `devices` is allowed')]
       : []),
     ...devicesErrors(spec),
-    ...counterErrors(spec.sharedCounters),
+    ...listErrors(
+      spec.sharedCounters,
+      'spec.sharedCounters',
+      (set, at) => [
+        ...formatted(`${at}.name`, set.name, dnsLabelProblems),
+        ...counterErrors(set.counters, `${at}.counters`),
+      ],
+      { ...byName, max: counterSetsMax },
+    ),
   ];
 }
 

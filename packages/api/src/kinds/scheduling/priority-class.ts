@@ -72,6 +72,6 @@ export const priorityClasses = defineKind<PriorityClass>({
     ...(object.value === old.value ? [] : [forbidden('value', 'may not be changed in an update.')]),
     ...immutable('preemptionPolicy', object.preemptionPolicy, old.preemptionPolicy),
   ],
-  raisesGeneration: (object, old) =>
-    object.value !== old.value || object.globalDefault !== old.globalDefault || object.description !== old.description,
+  // The generation stays at 1.
+  raisesGeneration: () => false,
 });

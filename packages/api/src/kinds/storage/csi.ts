@@ -230,6 +230,14 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
   strategy: { prepareForStatusUpdate: withOldMetadata, allowUnconditionalUpdate: false, deleteAnswer: 'object' },
 });
 
+function validateCapacity({ storageClassName, nodeTopology, capacity }: CSIStorageCapacity): readonly FieldError[] {
+  return [
+    ...validateLabelSelector(nodeTopology, 'nodeTopology'),
+    ...invalidAll('storageClassName', storageClassName, dnsSubdomainProblems(storageClassName)),
+    ...(capacity === undefined ? [] : amountErrors('capacity', 'storage', capacity)),
+  ];
+}
+
 export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
   ...shared,
   kind: 'CSIStorageCapacity',
@@ -244,12 +252,9 @@ export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
     ),
     text({ name: 'Capacity', description: 'How much room there is.' }, ({ capacity = '<unset>' }) => capacity),
   ],
-  validate: ({ storageClassName, nodeTopology, capacity }) => [
-    ...validateLabelSelector(nodeTopology, 'nodeTopology'),
-    ...invalidAll('storageClassName', storageClassName, dnsSubdomainProblems(storageClassName)),
-    ...(capacity === undefined ? [] : amountErrors('capacity', 'storage', capacity)),
-  ],
+  validate: validateCapacity,
   validateUpdate: (object, old) => [
+    ...validateCapacity(object),
     ...immutable('storageClassName', object.storageClassName, old.storageClassName),
     ...immutable('nodeTopology', object.nodeTopology, old.nodeTopology),
   ],

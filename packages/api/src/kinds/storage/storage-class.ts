@@ -40,11 +40,12 @@ function validateClass(object: StorageClass): readonly FieldError[] {
   return [
     ...driverErrors('provisioner', provisioner),
     ...parameterErrors(parameters),
-    ...knownValue('reclaimPolicy', reclaimPolicy, ['Delete', 'Retain']),
+    ...knownValue('reclaimPolicy', reclaimPolicy || undefined, ['Delete', 'Retain']),
     ...knownValue('volumeBindingMode', volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']),
     ...each(allowedTopologies, 'allowedTopologies', (term, path, index) => [
       ...termErrors(term, path),
-      ...(again.has(index) ? [duplicate(`${path}.matchLabelExpressions`, '')] : []),
+      // Kubernetes calls an empty term a duplicate too.
+      ...(again.has(index) || !term.matchLabelExpressions ? [duplicate(`${path}.matchLabelExpressions`, '')] : []),
     ]),
   ];
 }
@@ -86,6 +87,7 @@ export const storageClasses = defineKind<StorageClass>({
   defaults: (object) => withDefaults({ reclaimPolicy: 'Delete', volumeBindingMode: 'Immediate' }, object),
   validate: validateClass,
   validateUpdate: (object, old) => [
+    ...validateClass(object),
     ...immutable('parameters', object.parameters, old.parameters),
     ...immutable('provisioner', object.provisioner, old.provisioner),
     ...immutable('reclaimPolicy', object.reclaimPolicy, old.reclaimPolicy),

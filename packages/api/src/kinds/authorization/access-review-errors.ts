@@ -1,0 +1,92 @@
+/** The rules of access reviews. They are never stored, so their handler checks them. */
+import { type FieldError, invalid, missing } from '../../field-error.ts';
+import type { LabelSelectorRequirement, SubjectAccessReview } from '../../object.ts';
+import { each, notEmpty } from '../../validation/checks.ts';
+import { requirementErrors, valuesFit } from '../../validation/label-selector.ts';
+import { localSubjectAccessReviews, selfSubjectAccessReviews } from './reviews.ts';
+
+interface Selector {
+  readonly rawSelector?: string | undefined;
+  readonly requirements?: readonly LabelSelectorRequirement[] | undefined;
+}
+
+/** An unknown operator is no error: a newer client may send one, and the selector is then ignored. */
+function selectorErrors(
+  selector: Selector | undefined,
+  name: 'fieldSelector' | 'labelSelector',
+): readonly FieldError[] {
+  if (!selector) return [];
+  const path = `spec.resourceAttributes.${name}`;
+  const { rawSelector, requirements } = selector;
+  return [
+    ...(rawSelector !== undefined && requirements
+      ? [invalid(`${path}.rawSelector`, rawSelector, 'may not specified at the same time as requirements')]
+      : []),
+    ...(rawSelector === undefined && !requirements
+      ? [missing(`${path}.requirements`, `when ${path} is specified, requirements or rawSelector is required`)]
+      : []),
+    ...each(requirements, `${path}.requirements`, (one, at) =>
+      name === 'labelSelector'
+        ? requirementErrors(one, at)
+        : [...notEmpty(`${at}.key`, one.key, 'must be specified'), ...valuesFit(one, at)],
+    ).filter(({ field }) => !field.endsWith('.operator')),
+  ];
+}
+
+function questionErrors({ spec }: SubjectAccessReview): readonly FieldError[] {
+  const { resourceAttributes: resource, nonResourceAttributes: path } = spec;
+  if (!resource) {
+    const one = 'exactly one of nonResourceAttributes or resourceAttributes must be specified';
+    return path ? [] : [invalid('spec.resourceAttributes', null, one)];
+  }
+  return [
+    ...(path
+      ? [invalid('spec.nonResourceAttributes', path, 'cannot be specified in combination with resourceAttributes')]
+      : []),
+    ...selectorErrors(resource.fieldSelector, 'fieldSelector'),
+    ...selectorErrors(resource.labelSelector, 'labelSelector'),
+  ];
+}
+
+function subjectErrors({ spec: { user = '', groups = [] } }: SubjectAccessReview): readonly FieldError[] {
+  const isNobody = user === '' && groups.length === 0;
+  return isNobody ? [invalid('spec.user', user, 'at least one of user or group must be specified')] : [];
+}
+
+function localErrors({ metadata, spec }: SubjectAccessReview): readonly FieldError[] {
+  const { resourceAttributes: resource, nonResourceAttributes: path } = spec;
+  const { namespace = '' } = resource ?? {};
+  return [
+    ...(resource && namespace !== metadata.namespace
+      ? [invalid('spec.resourceAttributes.namespace', namespace, 'must match metadata.namespace')]
+      : []),
+    ...(path ? [invalid('spec.nonResourceAttributes', path, 'disallowed on this kind of request')] : []),
+  ];
+}
+
+/** The metadata that the server would set on a stored object is ignored. */
+const ignoredMetadata: ReadonlySet<string> = new Set([
+  'namespace',
+  'uid',
+  'creationTimestamp',
+  'deletionTimestamp',
+  'deletionGracePeriodSeconds',
+  'selfLink',
+  'managedFields',
+]);
+
+/** Validates a SelfSubjectAccessReview, a SubjectAccessReview or a LocalSubjectAccessReview. */
+export function accessReviewErrors(
+  review: SubjectAccessReview,
+  { kind }: { readonly kind: string },
+): readonly FieldError[] {
+  const { metadata } = review;
+  const isLocal = kind === localSubjectAccessReviews.kind;
+  const isEmpty = Object.entries(metadata).every(([name, value]) => value === '' || ignoredMetadata.has(name));
+  return [
+    ...questionErrors(review),
+    ...(kind === selfSubjectAccessReviews.kind ? [] : subjectErrors(review)),
+    ...(isEmpty ? [] : [invalid('metadata', metadata, `must be empty${isLocal ? ' except for namespace' : ''}`)]),
+    ...(isLocal ? localErrors(review) : []),
+  ];
+}

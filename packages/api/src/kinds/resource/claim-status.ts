@@ -1,0 +1,148 @@
+/** The status of a ResourceClaim: the devices that it was given, who uses them, and what their drivers report. */
+import { type FieldError, duplicate, forbidden, invalid, tooLong, tooMany } from '../../field-error.ts';
+import type { resourceV1 as v1 } from '../../object.ts';
+import { deepEqual } from '../../object-rules.ts';
+import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
+import { parseRange, rangeText } from '../../validation/addresses.ts';
+import { each, notEmpty, oneOf, repeated } from '../../validation/checks.ts';
+import { validateConditions } from '../../validation/conditions.ts';
+import { immutable } from '../../validation/metadata.ts';
+import { claimSettingErrors, defaultTolerations, rawErrors, referenceErrors, requestNames } from './device-claim.ts';
+import { byValue, listErrors } from './device-lists.ts';
+import { bindingErrors, driverErrors, poolErrors, wordErrors } from './device-names.ts';
+
+const reservationsMax = 256;
+/** Those of the classes, and those of the claim. */
+const settingsMax = 64;
+const conditionsMax = 8;
+const addressesMax = 16;
+const networkMaxBytes = { interfaceName: 256, hardwareAddress: 128 } as const;
+
+type DeviceId = Pick<v1.AllocatedDeviceStatus, 'driver' | 'pool' | 'device' | 'shareID'>;
+
+function idText({ driver, pool, device, shareID }: DeviceId): string {
+  return [driver, pool, device, ...(shareID === undefined ? [] : [shareID])].join('/');
+}
+
+function idErrors({ driver, pool, device, shareID }: DeviceId, path: string): readonly FieldError[] {
+  const form =
+    'uid must be in RFC 4122 normalized form, `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx` with lowercase hexadecimal characters';
+  return [
+    ...driverErrors(`${path}.driver`, driver),
+    ...poolErrors(`${path}.pool`, pool),
+    ...wordErrors(`${path}.device`, device),
+    ...(shareID === undefined || /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/u.test(shareID)
+      ? []
+      : [invalid(`${path}.shareID`, shareID, form)]),
+  ];
+}
+
+/** An allocation is checked when it is first written. It never changes afterwards. */
+function allocationErrors(allocation: v1.AllocationResult, { spec, status }: v1.ResourceClaim): readonly FieldError[] {
+  const path = 'status.allocation';
+  if (status?.allocation) return immutable(path, allocation, status.allocation);
+  const known = requestNames(spec.devices);
+  const { results, config } = allocation.devices ?? {};
+  return [
+    ...listErrors(results, `${path}.devices.results`, (result, at) => [
+      ...referenceErrors(result.request, `${at}.request`, known),
+      ...idErrors(result, at),
+      ...bindingErrors(result, at),
+    ]),
+    ...listErrors(
+      config,
+      `${path}.devices.config`,
+      (setting, at) => [
+        ...oneOf(`${at}.source`, setting.source, ['FromClaim', 'FromClass']),
+        ...claimSettingErrors(setting, at, known),
+      ],
+      { max: settingsMax },
+    ),
+    ...nodeSelectorErrors(allocation.nodeSelector, `${path}.nodeSelector`),
+  ];
+}
+
+function interfaceAddressErrors(address: string, field: string): readonly FieldError[] {
+  const range = parseRange(address);
+  if (!range) {
+    return [invalid(field, address, 'must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)')];
+  }
+  const canonical = rangeText(range);
+  return canonical === address ? [] : [invalid(field, address, `must be in canonical form ("${canonical}")`)];
+}
+
+function networkErrors(network: v1.NetworkDeviceData, path: string): readonly FieldError[] {
+  return [
+    ...(['interfaceName', 'hardwareAddress'] as const)
+      .filter((name) => Buffer.byteLength(network[name] ?? '') > networkMaxBytes[name])
+      .map((name) => tooLong(`${path}.${name}`, networkMaxBytes[name])),
+    ...listErrors(network.ips, `${path}.ips`, interfaceAddressErrors, { ...byValue, max: addressesMax }),
+  ];
+}
+
+function reportErrors({ devices, allocation }: v1.ResourceClaimStatus): readonly FieldError[] {
+  const allocated = new Set(allocation?.devices?.results?.map(idText));
+  const again = repeated(devices, idText);
+  return each(devices, 'status.devices', (report, path, index) => {
+    const { driver, pool, device, shareID, conditions, data, networkData = {} } = report;
+    return [
+      ...idErrors(report, path),
+      ...(allocated.has(idText(report))
+        ? []
+        : [invalid(path, { driver, pool, device, shareID }, 'must be an allocated device in the claim')]),
+      ...(conditions.length > conditionsMax ? [tooMany(`${path}.conditions`, conditions.length, conditionsMax)] : []),
+      ...validateConditions(conditions, `${path}.conditions`),
+      ...(data === undefined ? [] : rawErrors(`${path}.data`, data)),
+      ...networkErrors(networkData, `${path}.networkData`),
+      ...(again.has(index) ? [duplicate(path, idText(report))] : []),
+    ];
+  });
+}
+
+function reservationErrors({ metadata, status }: v1.ResourceClaim, old: v1.ResourceClaim): readonly FieldError[] {
+  const { allocation, reservedFor = [] } = status ?? {};
+  const path = 'status.reservedFor';
+  const errors = listErrors(
+    reservedFor,
+    path,
+    (consumer, at) =>
+      (['resource', 'name', 'uid'] as const).flatMap((name) => notEmpty(`${at}.${name}`, consumer[name])),
+    { max: reservationsMax, keyOf: ({ uid }) => uid },
+  );
+  if (reservedFor.length > 0 && !allocation) {
+    return [...errors, forbidden(path, 'may not be specified when `allocated` is not set')];
+  }
+  const before = new Map(old.status?.reservedFor?.map((consumer) => [consumer.uid, consumer]));
+  const isLate =
+    metadata.deletionTimestamp !== undefined && reservedFor.some((one) => !deepEqual(one, before.get(one.uid)));
+  const late = 'new entries may not be added while `deallocationRequested` or `deletionTimestamp` are set';
+  return isLate ? [...errors, forbidden(path, late)] : errors;
+}
+
+export function claimStatusErrors(claim: v1.ResourceClaim, old: v1.ResourceClaim): readonly FieldError[] {
+  const { status = {} } = claim;
+  return [
+    ...reservationErrors(claim, old),
+    ...reportErrors(status),
+    ...(status.allocation ? allocationErrors(status.allocation, old) : []),
+  ];
+}
+
+/** Fills in defaults, and drops the reports on devices that are no longer allocated: the scheduler need not know of them. */
+export function preparedStatus(claim: v1.ResourceClaim, old: v1.ResourceClaim): v1.ResourceClaim {
+  const { allocation, devices: reports, ...status } = claim.status ?? {};
+  const results = allocation?.devices?.results?.map(defaultTolerations);
+  const released = new Set(old.status?.allocation?.devices?.results?.map(idText));
+  for (const result of results ?? []) released.delete(idText(result));
+  const devices = reports?.filter((report) => !released.has(idText(report))) ?? [];
+  return {
+    ...claim,
+    status: {
+      ...status,
+      ...(allocation && {
+        allocation: results ? { ...allocation, devices: { ...allocation.devices, results } } : allocation,
+      }),
+      ...(devices.length > 0 && { devices }),
+    },
+  };
+}
