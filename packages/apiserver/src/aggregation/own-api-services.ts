@@ -11,6 +11,7 @@ import {
   deepEqual,
   isReason,
   localAvailability,
+  nodeMetrics,
   timestamp,
 } from '@flotilla/api';
 import { type Logger, messageOf, sleep } from '@flotilla/base';
@@ -37,6 +38,9 @@ const mark = 'kube-aggregator.kubernetes.io/automanaged';
  * always.
  */
 type Mark = 'onstart' | 'true';
+
+/** `metrics.k8s.io` is served without an APIService, so that the charts of metrics-server and others can create theirs. */
+const unregisteredGroups: ReadonlySet<string> = new Set([registrationGroup, nodeMetrics.group]);
 
 const lookEveryMs = 300_000;
 const retryMs = 1_000;
@@ -80,7 +84,7 @@ function ownApiServices(served: readonly Kind[], now: string): ReadonlyMap<strin
   const all = new Map<string, APIService>();
   for (const { group, version, resource } of served) {
     const name = apiServiceName({ group, version });
-    if (group === registrationGroup || all.has(name)) continue;
+    if (unregisteredGroups.has(group) || all.has(name)) continue;
     const isCustom = resource.versions[0]?.conversion !== undefined;
     const priority = ownPriority({ group, version });
     const { apiVersion, kind: type } = apiServices;
@@ -107,7 +111,7 @@ async function putRight(
   { one, wanted, before }: Compared,
 ): Promise<void> {
   const { name, uid, labels } = one.metadata;
-  // Somebody has put another server in the place of this one, such as metrics-server.
+  // Somebody has put another server in the place of this one.
   if (one.spec.service) return;
   const marked = labels?.[mark];
   if (marked !== 'true' && (marked !== 'onstart' || before)) return;

@@ -288,6 +288,20 @@ t.test('what this server serves itself has APIServices too, custom resources whi
   watch.stop();
 });
 
+t.test('metrics-server can create its APIService, which takes the group over', async (t) => {
+  const spec = { group: 'metrics.k8s.io', version: 'v1beta1', service: { namespace: 'default', name: 'absent' } };
+  const metadata = { name: 'v1beta1.metrics.k8s.io' };
+  const untilCode = async (code: number): Promise<void> => {
+    let answer;
+    do answer = await client.get('/apis/metrics.k8s.io/v1beta1');
+    while (answer.code !== code);
+  };
+  if (!t.equal((await client.create(apiServices, { ...apiService(spec), metadata })).code, 201)) return;
+  await untilCode(503);
+  await client.remove(`${apiServices}/${metadata.name}`);
+  await untilCode(200);
+});
+
 t.test('aggregated servers learn whom they may trust', async (t) => {
   const path = '/api/v1/namespaces/kube-system/configmaps';
   const watch = client.watch(`${path}?watch=true&fieldSelector=metadata.name=extension-apiserver-authentication`);
