@@ -1,15 +1,19 @@
 /** Reviews ask who a user is and what it may do. The server's own authentication and authorization answer them. */
 import {
   type KubeObject,
-  type LocalSubjectAccessReview,
+  type LabelSelectorRequirement,
   type SelfSubjectAccessReview,
   type SelfSubjectRulesReview,
   type SubjectAccessReview,
   type SubjectRulesReviewStatus,
   type TokenReview,
   type UserInfo,
+  type Target,
+  accessReviewErrors,
   badRequest,
   decodeBody,
+  invalidObject,
+  parseLabelSelector,
 } from '@flotilla/api';
 import type { Attributes } from '../request/attributes.ts';
 import type { Authenticator } from '../authentication/authenticator.ts';
@@ -23,15 +27,24 @@ export interface ReviewOptions {
   readonly authorizer: Authorizer;
 }
 
+/** @throws ApiError BadRequest if the review names another namespace than its URL. */
+function inNamespace(review: KubeObject, { namespace }: Target): KubeObject {
+  if ((review.metadata.namespace ?? namespace) !== namespace) {
+    throw badRequest('the namespace of the provided object does not match the namespace sent on the request');
+  }
+  return { ...review, metadata: { ...review.metadata, namespace } };
+}
+
 /** Handles a review: computes its status, and returns the rest of the object as it came. */
 function answering<T extends KubeObject>(
-  statusOf: (review: T, context: RequestContext, namespace: string) => unknown,
+  statusOf: (review: T, context: RequestContext, target: Target) => unknown,
 ): SubresourceHandler {
   return {
     async create(target, body, context) {
       const { object, strictProblems } = decodeBody<KubeObject>(target.kind, body, context.fieldValidation);
       for (const problem of strictProblems) context.warn(problem);
-      const answered = { ...object, status: await statusOf(object as T, context, target.namespace) };
+      const review = target.kind.namespaced ? inNamespace(object, target) : object;
+      const answered = { ...review, status: await statusOf(review as T, context, target) };
       return answered;
     },
   };
@@ -39,18 +52,49 @@ function answering<T extends KubeObject>(
 
 type Question = SelfSubjectAccessReview['spec'];
 
-/** @throws ApiError BadRequest unless it asks for one thing. */
-function attributesOf({ resourceAttributes: asked, nonResourceAttributes: path }: Question): Attributes {
-  if ((asked === undefined) === (path === undefined)) {
-    throw badRequest('exactly one of nonResourceAttributes or resourceAttributes must be specified');
+/** Field selectors can only compare with one value. */
+function isComparison({ operator, values = [] }: LabelSelectorRequirement): boolean {
+  return values.length === 1 && (operator === 'In' || operator === 'NotIn');
+}
+
+function isLabelSelector(text: string): boolean {
+  try {
+    parseLabelSelector(text);
+    return true;
+  } catch {
+    return false;
   }
+}
+
+/** A selector that the server does not understand is ignored: that only makes the question wider. */
+function selectorProblems({ resourceAttributes: asked }: Question): readonly string[] {
+  const { fieldSelector: fields = {}, labelSelector: labels = {} } = asked ?? {};
+  const isUnderstood = {
+    fieldSelector:
+      (fields.requirements ?? []).every(isComparison) &&
+      (fields.rawSelector ?? '').split(',').every((term) => term === '' || term.includes('=')),
+    labelSelector:
+      (labels.requirements ?? []).every(({ operator }) =>
+        ['In', 'NotIn', 'Exists', 'DoesNotExist'].includes(operator),
+      ) && isLabelSelector(labels.rawSelector ?? ''),
+  };
+  return Object.entries(isUnderstood).flatMap(([name, is]) =>
+    is ? [] : [`spec.resourceAttributes.${name} ignored due to parse error`],
+  );
+}
+
+/** @throws ApiError Invalid. */
+function checkAccessReview(review: SubjectAccessReview, { kind }: Target): void {
+  const errors = accessReviewErrors(review, kind);
+  if (errors.length > 0) throw invalidObject(kind, '', errors);
+}
+
+function attributesOf({ resourceAttributes: asked, nonResourceAttributes: path }: Question): Attributes {
   if (!asked) return { type: 'path', verb: path?.verb ?? '', path: path?.path ?? '' };
   const { verb = '', group = '', version = '', resource = '', subresource = '', namespace = '', name = '' } = asked;
-  const fields = (asked.fieldSelector?.requirements ?? []).flatMap(({ key: label, operator, values = [] }) => {
-    const [value, ...others] = values;
-    if (value === undefined || others.length > 0 || !['In', 'NotIn'].includes(operator)) return [];
-    return [{ label, equal: operator === 'In', value }];
-  });
+  const fields = (asked.fieldSelector?.requirements ?? [])
+    .filter(isComparison)
+    .map(({ key: label, operator, values: [value = ''] = [] }) => ({ label, equal: operator === 'In', value }));
   const fieldSelector = fields.length > 0 && { fieldSelector: fields };
   return { type: 'resource', verb, group, version, resource, subresource, namespace, name, ...fieldSelector };
 }
@@ -67,30 +111,25 @@ export function reviewHandlers({ authenticator, authorizer }: ReviewOptions): Su
     signal: AbortSignal,
   ): Promise<SubjectAccessReview['status']> => {
     const { verdict, reason, problem } = await authorizer.allows(user, attributesOf(question), signal);
+    const problems = [...(problem === undefined ? [] : [problem]), ...selectorProblems(question)];
     return {
       allowed: verdict === 'allowed',
       ...(verdict === 'denied' && { denied: true }),
       ...(reason !== '' && { reason }),
-      ...(problem !== undefined && { evaluationError: problem }),
+      ...(problems.length > 0 && { evaluationError: problems.join('; ') }),
     };
   };
 
-  const accessOf = ({ spec }: SubjectAccessReview, { signal }: RequestContext): Promise<unknown> => {
-    const { user: name = '', groups = [], uid = '', extra } = spec;
-    if (name === '' && groups.length === 0) throw badRequest('at least one of user or group must be specified');
+  const accessOf = (review: SubjectAccessReview, { signal }: RequestContext, target: Target): Promise<unknown> => {
+    checkAccessReview(review, target);
+    const { user: name = '', groups = [], uid = '', extra } = review.spec;
     const user = { name, groups, ...(uid !== '' && { uid }), ...(extra && { extra }) };
-    return access(user, spec, signal);
+    return access(user, review.spec, signal);
   };
 
-  const localAccess = (
-    review: LocalSubjectAccessReview,
-    context: RequestContext,
-    namespace: string,
-  ): Promise<unknown> => {
-    if (review.spec.resourceAttributes?.namespace !== namespace) {
-      throw badRequest('spec.resourceAttributes.namespace must match the namespace of the request');
-    }
-    return accessOf(review, context);
+  const ownAccess = (review: SelfSubjectAccessReview, { user, signal }: RequestContext, target: Target) => {
+    checkAccessReview(review, target);
+    return access(user, review.spec, signal);
   };
 
   const rules = async (
@@ -120,11 +159,9 @@ export function reviewHandlers({ authenticator, authorizer }: ReviewOptions): Su
   return {
     'selfsubjectreviews.authentication.k8s.io/': answering((_review, { user }) => ({ userInfo: userInfo(user) })),
     'tokenreviews.authentication.k8s.io/': answering(tokenStatus),
-    'selfsubjectaccessreviews.authorization.k8s.io/': answering(({ spec }: SelfSubjectAccessReview, { user, signal }) =>
-      access(user, spec, signal),
-    ),
+    'selfsubjectaccessreviews.authorization.k8s.io/': answering(ownAccess),
     'selfsubjectrulesreviews.authorization.k8s.io/': answering(rules),
     'subjectaccessreviews.authorization.k8s.io/': answering(accessOf),
-    'localsubjectaccessreviews.authorization.k8s.io/': answering(localAccess),
+    'localsubjectaccessreviews.authorization.k8s.io/': answering(accessOf),
   };
 }

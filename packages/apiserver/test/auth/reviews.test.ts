@@ -23,9 +23,32 @@ t.test('who may ask learns about others', async (t) => {
   const ask = async (spec: unknown): Promise<unknown> => (await client.create(reviews, { spec })).json.status;
   t.match(await ask({ user: 'jane', groups: ['system:masters'], resourceAttributes }), { allowed: true });
   t.match(await ask({ user: 'jane', resourceAttributes }), { allowed: false });
-  t.equal((await client.create(reviews, { spec: { user: 'jane' } })).code, 400);
+  t.equal((await client.create(reviews, { spec: { user: 'jane' } })).code, 422);
   const proxy = cluster.client(await cluster.authority.client('system:kube-proxy'));
   t.equal((await proxy.create(reviews, { spec: { user: 'jane', resourceAttributes } })).code, 403);
+});
+
+t.test('an invalid access review is refused, and a selector that is not understood is ignored', async (t) => {
+  const ask = async (selectors: object, metadata = {}) => {
+    const spec = { resourceAttributes: { verb: 'list', resource: 'pods', ...selectors } };
+    return (await client.create('/apis/authorization.k8s.io/v1/selfsubjectaccessreviews', { metadata, spec })).json;
+  };
+  const refused = await ask(
+    { fieldSelector: {}, labelSelector: { requirements: [{ key: 'a', operator: 'In' }] } },
+    { name: 'a' },
+  );
+  t.strictSame(
+    refused.details.causes.map(({ field }) => field),
+    [
+      'spec.resourceAttributes.fieldSelector.requirements',
+      'spec.resourceAttributes.labelSelector.requirements[0].values',
+      'metadata',
+    ],
+  );
+  t.strictSame((await ask({ labelSelector: { requirements: [{ key: 'a', operator: 'Newer' }] } })).status, {
+    allowed: true,
+    evaluationError: 'spec.resourceAttributes.labelSelector ignored due to parse error',
+  });
 });
 
 t.test('a token tells whose it is', async (t) => {
@@ -58,7 +81,7 @@ t.test('who may ask within a namespace learns about that namespace alone', async
   t.has(await ask('default', about('get', 'default')), { allowed: true });
   t.has(await ask('default', about('delete', 'default')), { allowed: false });
   t.equal(await ask('kube-system', about('get', 'kube-system')), 403);
-  t.equal(await ask('default', about('get', 'kube-system')), 400);
-  t.equal(await ask('default', about('get', '')), 400);
-  t.equal(await ask('default', { nonResourceAttributes: { verb: 'get', path: '/metrics' } }), 400);
+  t.equal(await ask('default', about('get', 'kube-system')), 422);
+  t.equal(await ask('default', about('get', '')), 422);
+  t.equal(await ask('default', { nonResourceAttributes: { verb: 'get', path: '/metrics' } }), 422);
 });
