@@ -133,6 +133,12 @@ t.test(
     });
     t.match(claim.json.spec, { storageClassName: 'fast' });
     t.strictSame(claim.json.metadata.finalizers, ['kubernetes.io/pvc-protection']);
+    const attributes = await client.create('/apis/storage.k8s.io/v1/volumeattributesclasses', {
+      metadata: { name: 'gold' },
+      driverName: 'x.io',
+      parameters: { iops: '1' },
+    });
+    t.strictSame(attributes.json.metadata.finalizers, ['kubernetes.io/vac-protection']);
     const backend = { service: { name: 's', port: { number: 80 } } };
     const ingress = { metadata: { name: 'i' }, spec: { defaultBackend: backend } };
     const made = await client.create('/apis/networking.k8s.io/v1/namespaces/default/ingresses', ingress);

@@ -8,7 +8,7 @@ import { type AdmissionPlugin, isCreation } from '../plugin.ts';
 const finalizers: Readonly<Record<string, string>> = {
   persistentvolumeclaims: 'kubernetes.io/pvc-protection',
   persistentvolumes: 'kubernetes.io/pv-protection',
-  volumeattributesclasses: 'kubernetes.io/vac-protection',
+  'volumeattributesclasses.storage.k8s.io': 'kubernetes.io/vac-protection',
 };
 
 export const storageObjectInUseProtection: AdmissionPlugin = {
@@ -16,7 +16,7 @@ export const storageObjectInUseProtection: AdmissionPlugin = {
   resources: Object.keys(finalizers),
   mutate(attributes): KubeObject {
     const { object, resource } = attributes;
-    const own = finalizers[resource.resource];
+    const own = finalizers[resource.group === '' ? resource.resource : `${resource.resource}.${resource.group}`];
     const present = object.metadata.finalizers ?? [];
     if (!isCreation(attributes) || own === undefined || present.includes(own)) return object;
     return { ...object, metadata: { ...object.metadata, finalizers: [...present, own] } };
