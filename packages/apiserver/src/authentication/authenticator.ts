@@ -3,8 +3,10 @@
  * authenticators are tried in order on the bearer token, and the first that recognizes it wins. A client without
  * credentials is anonymous.
  */
+import { createHash } from 'node:crypto';
 import { type Clock, type Logger, messageOf } from '@flotilla/base';
 import { ApiError, unauthorized } from '@flotilla/api';
+import type { ClientCertificate } from '@flotilla/wire';
 import { decodeJwt } from 'jose';
 import { type User, anonymous, authenticated } from '../request/user.ts';
 import type { Credentials } from './credentials.ts';
@@ -113,7 +115,7 @@ export function createAuthenticator({
       if (proxied) return proxied;
       if (certificate) {
         if (certificate.commonName === '') throw unauthorized();
-        const user = authenticated(certificate.commonName, certificate.organizations);
+        const user = certifiedUser(certificate);
         return nodeKeys?.authenticate(user, certificate, signal) ?? user;
       }
       if (authorization === undefined) {
@@ -125,6 +127,20 @@ export function createAuthenticator({
       return userOfToken(token, signal);
     },
   };
+}
+
+const certifiedUsers = new WeakMap<ClientCertificate, User>();
+
+/** Computed once for each connection. The credential id tells audit logs and admission which certificate was used. */
+function certifiedUser(certificate: ClientCertificate): User {
+  const known = certifiedUsers.get(certificate);
+  if (known) return known;
+  const { commonName, organizations, der } = certificate;
+  const id = der && `X509SHA256=${createHash('sha256').update(der).digest('hex')}`;
+  const more = id === undefined ? {} : { extra: { 'authentication.kubernetes.io/credential-id': [id] } };
+  const user = authenticated(commonName, organizations, more);
+  certifiedUsers.set(certificate, user);
+  return user;
 }
 
 /** The unverified `iss` claim of a JWT; undefined for any other token. */

@@ -68,7 +68,7 @@ export function nodeIdentities(caches: KindCaches, objects: KnownObjects): NodeI
       caches,
       objects,
       accepts: (node, keyHash) => isBound(node, 'client', keyHash),
-      userOf: (user, keyHash) => ({ ...user, extra: { [nodeKeyExtra]: [keyHash] } }),
+      userOf: (user, keyHash) => ({ ...user, extra: { ...user.extra, [nodeKeyExtra]: [keyHash] } }),
     }),
     isBound,
     checkKubelet(host, certificate) {

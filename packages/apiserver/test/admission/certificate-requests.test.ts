@@ -1,3 +1,4 @@
+import { X509Certificate } from 'node:crypto';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
 import { createKubectl, hasKubectl } from '../support/kubectl.ts';
@@ -16,7 +17,9 @@ t.test('who asks for a certificate is written by the server, and stays', async (
   const forged = { username: 'system:apiserver', uid: '1', groups: ['system:nodes'], extra: { a: ['b'] } };
   const { code, json } = await client.create(requests, { metadata: { name: 'jane' }, spec: { ...spec, ...forged } });
   t.equal(code, 201);
-  const asked = { ...spec, username: 'admin', groups: ['system:masters', 'system:authenticated'] };
+  const hash = new X509Certificate(cluster.admin.cert).fingerprint256.replaceAll(':', '').toLowerCase();
+  const extra = { 'authentication.kubernetes.io/credential-id': [`X509SHA256=${hash}`] };
+  const asked = { ...spec, username: 'admin', groups: ['system:masters', 'system:authenticated'], extra };
   t.same(json.spec, asked);
   const patched = await client.patch(`${requests}/jane`, {
     spec: { username: 'root' },

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
 import { messageOf, parseOptions } from '@flotilla/base';
 import { SignJWT, exportJWK, generateKeyPair } from 'jose';
+import { X509Certificate } from 'node:crypto';
 import t from 'tap';
 import { type Identity, createAuthority } from '../support/certificates.ts';
 import { type Response, restClient, startCluster } from '../support/cluster.ts';
@@ -206,7 +207,9 @@ t.test('a front proxy names the user, and nobody else can', async (t) => {
   t.equal(await whoami(nobody, proxy), 403);
   t.equal(await whoami(headers, as(await outside.client('back'))), 401, 'its name is not allowed');
   const client = as(await cluster.authority.client('front'));
-  t.same(await whoami(headers, client), { username: 'front', groups: ['system:authenticated'] });
+  const own = await whoami({}, client);
+  t.has(own, { username: 'front', groups: ['system:authenticated'] });
+  t.same(await whoami(headers, client), own);
   t.equal(await whoami(headers), 403, 'a stranger stays one');
   const grpc = grpcClient(cluster, await outside.client('front', ['system:masters']));
   await t.rejects(grpc.resources.List({ ref: { group: '', version: 'v1', resource: 'secrets' } }), /Unauthorized/);
@@ -248,8 +251,10 @@ t.test('a webhook decides what roles leave open', async (t) => {
   });
   const path = `${configMaps}?labelSelector=app%3Dweb&fieldSelector=metadata.name%3Da`;
   const list = async (name: string) => cluster.client(await cluster.authority.client(name, ['team'])).get(path);
-  t.equal((await list('friend')).code, 200);
-  t.equal((await list('friend')).code, 200);
+  const friend = await cluster.authority.client('friend', ['team']);
+  t.equal((await cluster.client(friend).get(path)).code, 200);
+  t.equal((await cluster.client(friend).get(path)).code, 200);
+  const hash = new X509Certificate(friend.cert).fingerprint256.replaceAll(':', '').toLowerCase();
   const selected = (key: string, value: string) => ({ requirements: [{ key, operator: 'In', values: [value] }] });
   t.same(asked, [
     {
@@ -264,6 +269,7 @@ t.test('a webhook decides what roles leave open', async (t) => {
       },
       user: 'friend',
       group: ['team', 'system:authenticated'],
+      extra: { 'authentication.kubernetes.io/credential-id': [`X509SHA256=${hash}`] },
     },
   ]);
   const foe = await list('foe');
