@@ -1,34 +1,52 @@
-/** Writes an image of the store as an OCI archive, which `ctr images import` reads. */
+/** Writes images of the store as an OCI archive with Docker's `manifest.json`, as `docker save` does. */
 import { createReadStream, readFileSync } from 'node:fs';
+import { OperatingError } from '@flotilla/base';
 import { type Descriptor, manifestTypes, parseDocument } from './format/manifest.ts';
 import { blockBytes, formatHeader, newHeader, padding, tarTypes } from './layers/tar.ts';
 import type { ImageStore } from './store/image-store.ts';
 
-interface ArchivedImage {
+export interface ArchivedImage {
   /** The canonical reference. */
   readonly name: string;
   /** Digest of the manifest. */
   readonly digest: string;
-  /** The config and the layers. */
-  readonly blobs: readonly Descriptor[];
 }
 
-export async function* writeArchive(store: ImageStore, { name, digest, blobs }: ArchivedImage): AsyncGenerator<Buffer> {
-  const bytes = readFileSync(store.blobPath(digest));
-  const { mediaType = manifestTypes[0] } = parseDocument(bytes, 'manifest');
-  const manifest = { mediaType, digest, size: bytes.length, annotations: { 'io.containerd.image.name': name } };
+export async function* writeArchive(store: ImageStore, images: readonly ArchivedImage[]): AsyncGenerator<Buffer> {
+  const found = images.map(({ name, digest }) => {
+    const stored = store.read(digest);
+    if (!stored) throw new OperatingError('IMAGE_NOT_FOUND', `there is no image ${name}`);
+    const bytes = readFileSync(store.blobPath(digest));
+    const { mediaType = manifestTypes[0] } = parseDocument(bytes, 'manifest');
+    const descriptor = { mediaType, digest, size: bytes.length, annotations: { 'io.containerd.image.name': name } };
+    return { name, descriptor, ...stored.manifest };
+  });
   const documents = {
     'oci-layout': { imageLayoutVersion: '1.0.0' },
-    'index.json': { schemaVersion: 2, manifests: [manifest] },
+    'index.json': { schemaVersion: 2, manifests: found.map(({ descriptor }) => descriptor) },
+    'manifest.json': [...new Map(found.map((image) => [image.config.digest, image])).values()].map(
+      ({ config, layers }) => ({
+        Config: pathOf(config),
+        RepoTags: found.flatMap((one) =>
+          one.config.digest === config.digest && !one.name.includes('@') ? one.name : [],
+        ),
+        Layers: layers.map(pathOf),
+      }),
+    ),
   };
   for (const [path, document] of Object.entries(documents)) {
     const content = Buffer.from(JSON.stringify(document));
     yield* member(path, content.length, [content]);
   }
-  for (const [one, size] of new Map([manifest, ...blobs].map((blob) => [blob.digest, blob.size]))) {
-    yield* member(`blobs/${one.replace(':', '/')}`, size, createReadStream(store.blobPath(one)));
+  const blobs = found.flatMap(({ descriptor, config, layers }) => [descriptor, config, ...layers]);
+  for (const blob of new Map(blobs.map((one) => [one.digest, one])).values()) {
+    yield* member(pathOf(blob), blob.size, createReadStream(store.blobPath(blob.digest)));
   }
   yield Buffer.alloc(2 * blockBytes);
+}
+
+function pathOf({ digest }: Pick<Descriptor, 'digest'>): string {
+  return `blobs/${digest.replace(':', '/')}`;
 }
 
 async function* member(

@@ -21,10 +21,14 @@ import {
   type Platform,
   choosePlatform,
   digestOf,
+  layerTypes,
   parseJson,
   parseManifest,
   unusable,
 } from './format/manifest.ts';
+
+/** The path of a file, or its bytes. */
+export type ArchiveSource = string | AsyncIterable<Buffer>;
 
 export interface LoadOptions {
   readonly store: ImageStore;
@@ -45,14 +49,18 @@ interface FoundImage {
 
 /** Returns the images by their names. @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID` */
 export async function loadImages(
-  file: string,
+  source: ArchiveSource,
   { store, platform, name, clock }: LoadOptions,
 ): Promise<readonly ImageRecord[]> {
+  const file = typeof source === 'string' ? source : 'the input';
   const draft = draftPath(join(store.directory, 'archive'));
   mkdirSync(draft, { mode: 0o700 });
   const holder = { process: identifyChild(process.pid) };
   try {
-    const members = await unpackMembers(file, draft);
+    // Its compression is recognized by the first bytes of a file.
+    const path = typeof source === 'string' ? source : join(draft, 'input');
+    if (typeof source !== 'string') await pipeline(source, createWriteStream(path, { mode: 0o600 }));
+    const members = await unpackMembers({ path, file }, draft);
     const images = imagesOf(members, platform);
     const digests = [...members.values()].flatMap((member) => ('digest' in member ? [member.digest] : []));
     const release = store.hold({
@@ -61,7 +69,8 @@ export async function loadImages(
       layers: [],
     });
     try {
-      const records: ImageRecord[] = [];
+      // An index lists an image once for each of its names.
+      const records = new Map<string, ImageRecord>();
       for (const { manifest, bytes, names } of images) {
         const called = names.length === 0 && name !== undefined ? [name] : names;
         if (called.length === 0)
@@ -72,10 +81,10 @@ export async function loadImages(
         const { id } = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(manifest.config.digest))));
         const size = blobs.reduce((sum, blob) => sum + blob.size, 0);
         const record = { id, manifest: await store.writeBlob(bytes), size, createdAtMs: clock.wallMs() };
-        records.push(...full.map((one) => ({ ...record, name: one })));
+        for (const one of full) records.set(one, { ...record, name: one });
       }
-      for (const record of records) await store.name(record);
-      return records;
+      for (const record of records.values()) await store.name(record);
+      return [...records.values()];
     } finally {
       release();
     }
@@ -88,7 +97,10 @@ export async function loadImages(
 }
 
 /** Unpacks the archive's members under numbers, so that their own names are never used as paths. */
-async function unpackMembers(file: string, directory: string): Promise<Members> {
+async function unpackMembers(
+  { path: from, file }: { readonly path: string; readonly file: string },
+  directory: string,
+): Promise<Members> {
   const members = new Map<string, { path: string; digest: string } | { link: string }>();
   const archive = extract();
   const listing = (async () => {
@@ -112,7 +124,7 @@ async function unpackMembers(file: string, directory: string): Promise<Members> 
     }
   })();
   const feeding = (async () => {
-    for await (const chunk of readArchive(file)) await feed(archive, chunk);
+    for await (const chunk of readArchive(from)) await feed(archive, chunk);
     archive.end(undefined);
   })();
   try {
@@ -196,7 +208,7 @@ function imagesOfDocker(members: Members, document: Uint8Array): readonly FoundI
       schemaVersion: 2,
       mediaType: 'application/vnd.oci.image.manifest.v1+json',
       config: describe(config, 'application/vnd.oci.image.config.v1+json'),
-      layers: layers.map((layer) => describe(layer, 'application/vnd.oci.image.layer.v1.tar')),
+      layers: layers.map((layer) => describe(layer, layerTypes.plain)),
     };
     const bytes = Buffer.from(JSON.stringify(manifest));
     return { manifest: parseManifest(bytes) as Manifest, bytes, names };

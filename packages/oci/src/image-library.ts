@@ -2,11 +2,13 @@
 import { accessSync, constants, mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import type { Clock } from '@flotilla/base';
+import { type Clock, OperatingError } from '@flotilla/base';
 import type { AuthConfig, Image, SharedSource } from '@flotilla/cri';
 import { isRootOfMachine, nodeArchitecture, nodeOperatingSystem } from '@flotilla/linux';
-import { loadImages } from './image-archive.ts';
-import { formatImageName, parseImageName } from './format/image-name.ts';
+import { type ArchiveSource, loadImages } from './image-archive.ts';
+import { formatImageName, parseImageName, parseTag } from './format/image-name.ts';
+import { writeArchive } from './archive-writer.ts';
+import { pushImage, type PushRequest } from './registry/push.ts';
 import { pullImage } from './registry/pull.ts';
 import { openImageStore, type ImageRecord, type ImageStore, type StoredImage } from './store/image-store.ts';
 import type { Platform } from './format/manifest.ts';
@@ -41,7 +43,18 @@ export interface ImageLibrary {
    * @param name for an archive that names no image
    * @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID`
    */
-  load(file: string, name?: string): Promise<readonly string[]>;
+  load(source: ArchiveSource, name?: string): Promise<readonly string[]>;
+  /** Writes an archive that `load` reads. @throws OperatingError `IMAGE_NOT_FOUND`, `IMAGE_NAME_INVALID` */
+  save(images: readonly string[]): AsyncIterable<Buffer>;
+  /** Gives an image another name, and returns that. @throws OperatingError `IMAGE_NOT_FOUND`, `IMAGE_NAME_INVALID` */
+  tag(image: string, name: string): Promise<string>;
+  /**
+   * Returns the digest of the manifest in the registry.
+   * @throws OperatingError `IMAGE_NOT_FOUND`, `IMAGE_NAME_INVALID`, `IMAGE_PUSH_FAILED`, `REGISTRY_UNAVAILABLE`
+   */
+  push(image: string, options: Omit<PushRequest, 'name' | 'tag'>): Promise<string>;
+  /** Fetches a URL with the proxies, the CAs and the loopback rule of pulls. @throws OperatingError `DOWNLOAD_FAILED` */
+  download(url: URL, signal: AbortSignal): AsyncIterable<Buffer>;
   /**
    * Removes an image with all its names. Containers keep the parts that they need. A missing image is not an error.
    * @throws OperatingError `IMAGE_NAME_INVALID`
@@ -79,7 +92,7 @@ export function imageDirectoryFor(runtimeDirectory: string): string {
   }
 }
 
-const platform: Platform = {
+export const platform: Platform = {
   os: nodeOperatingSystem,
   architecture: nodeArchitecture,
   variant: nodeArchitecture === 'arm' ? `v${armVersion()}` : undefined,
@@ -90,13 +103,20 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
   const store = openImageStore(directory);
   const registry = createRegistryClient({ settings: registries, gatewaySocket: registryProxy, env, clock });
 
-  /** All names of an image. */
+  /** All names of an image, beginning with the given one. */
   const recordsOf = (image: string): readonly ImageRecord[] => {
     const id = /^(?:sha256:)?([0-9a-f]{64})$/.exec(image)?.[1];
     const name = id === undefined ? formatImageName(parseImageName(image)) : undefined;
     const records = store.list();
     const found = records.find((record) => (id === undefined ? record.name === name : record.id === `sha256:${id}`));
-    return found ? records.filter((record) => record.id === found.id) : [];
+    return found ? [found, ...records.filter((record) => record.id === found.id && record !== found)] : [];
+  };
+
+  const existing = (image: string): { readonly record: ImageRecord; readonly stored: StoredImage } => {
+    const [record] = recordsOf(image);
+    const stored = record && describe([record], new Set())?.stored;
+    if (!stored) throw new OperatingError('IMAGE_NOT_FOUND', `there is no image ${image}`);
+    return { record, stored };
   };
 
   const describe = (records: readonly ImageRecord[], held: ReadonlySet<string>) => {
@@ -105,7 +125,7 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
     if (!stored || !stored.manifest.layers.every(store.hasBlob)) return undefined;
     const [user = ''] = stored.config.user.split(':');
     const isNumber = /^\d+$/.test(user);
-    const names = records.map(({ name }) => name);
+    const names = records.map(({ name }) => name).sort();
     const image: Image = {
       id: stored.id,
       repo_tags: names.filter((name) => !name.includes('@')),
@@ -138,10 +158,27 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       const pullFrom = (from: RegistryClient) => pullImage({ store, registry: from, platform, clock }, request, use);
       return (await (shared ? fromAnyServer(shared.servers, { clock, signal }, pullFrom) : pullFrom(registry))).id;
     },
-    async load(file, name) {
-      const records = await loadImages(file, { store, platform, name, clock });
+    async load(source, name) {
+      const records = await loadImages(source, { store, platform, name, clock });
       return records.map((record) => record.name);
     },
+    save: (images) =>
+      writeArchive(
+        store,
+        images.map((image) => existing(image).record).map(({ name, manifest }) => ({ name, digest: manifest })),
+      ),
+    async tag(image, given) {
+      const name = formatImageName(parseTag(given));
+      await store.name({ ...existing(image).record, name, createdAtMs: clock.wallMs() });
+      return name;
+    },
+    async push(image, options) {
+      const name = parseTag(image);
+      const { record, stored } = existing(image);
+      const request = { ...options, name, tag: name.version.tag };
+      return pushImage({ store, registry, image: stored, digest: record.manifest }, request);
+    },
+    download: registry.download,
     async remove(image) {
       for (const { name } of recordsOf(image)) store.forget(name);
       await store.sweep();

@@ -6,6 +6,7 @@ export { whiteoutsName } from './layers/unpacking.ts';
 export { type Credentials, credentialsFor, ownCredentials, parseDockerConfig } from './registry/credentials.ts';
 export { loopbackRemedy, readRegistrySettings, type RegistrySettings } from './registry/settings.ts';
 export { dialForPull } from './registry/transport.ts';
+export type { ArchiveSource } from './image-archive.ts';
 export { writeArchive } from './archive-writer.ts';
 export { parseSharedImages, type SharedImage, sharedImageKey, sharedImagesMap } from './format/shared-images.ts';
 export { serversWithout } from './registry/image-servers.ts';

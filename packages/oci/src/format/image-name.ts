@@ -41,6 +41,13 @@ export function parseImageName(text: string): ImageName {
   return { host, repository, version: { digest } };
 }
 
+/** Parses a name that is to be given to an image. @throws OperatingError `IMAGE_NAME_INVALID` */
+export function parseTag(text: string): ImageName & { readonly version: { readonly tag: string } } {
+  const { version, ...name } = parseImageName(text);
+  if (version.digest === undefined) return { ...name, version };
+  throw new OperatingError('IMAGE_NAME_INVALID', `"${text}" has a digest: write NAME or NAME:TAG`);
+}
+
 /** The canonical reference, which is the same for every spelling of the image. */
 export function formatImageName({ host, repository, version }: ImageName): string {
   return `${host}/${repository}${version.digest === undefined ? `:${version.tag}` : `@${version.digest}`}`;

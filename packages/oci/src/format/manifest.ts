@@ -40,8 +40,16 @@ export const indexTypes = [
 export const manifestTypes = [
   'application/vnd.oci.image.manifest.v1+json',
   'application/vnd.docker.distribution.manifest.v2+json',
-];
-const configTypes = ['application/vnd.oci.image.config.v1+json', 'application/vnd.docker.container.image.v1+json'];
+] as const;
+export const configTypes = [
+  'application/vnd.oci.image.config.v1+json',
+  'application/vnd.docker.container.image.v1+json',
+] as const;
+export const layerTypes = {
+  plain: 'application/vnd.oci.image.layer.v1.tar',
+  gzip: 'application/vnd.oci.image.layer.v1.tar+gzip',
+  zstd: 'application/vnd.oci.image.layer.v1.tar+zstd',
+};
 
 /** Maximum size of a manifest, index or config, as in registries. */
 export const documentMaxBytes = 4 << 20;
@@ -66,7 +74,7 @@ export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
     throw unusable('its manifest is neither OCI nor Docker v2 schema 2');
   }
   const described = descriptorOf(config);
-  if (!configTypes.includes(described.mediaType))
+  if (!configTypes.some((type) => type === described.mediaType))
     throw unusable(`it is not a container image but ${described.mediaType}`);
   if (layers.length > maxLayers) throw unusable(`it has ${layers.length} layers; the maximum is ${maxLayers}`);
   return { config: described, layers: layers.map(descriptorOf) };
@@ -148,6 +156,6 @@ function variantNumber(platform: Platform | undefined): number {
   return Number(/^v(\d+)/.exec(platform?.variant ?? '')?.[1] ?? 0);
 }
 
-function formatPlatform({ os, architecture, variant }: Platform): string {
+export function formatPlatform({ os, architecture, variant }: Platform): string {
   return [os, architecture, variant].filter(Boolean).join('/');
 }

@@ -59,8 +59,8 @@ interface Layer extends LayerEntries {
   readonly opaque: Set<string>;
 }
 
-const whiteout = '.wh.';
-const opaqueMarker = '.wh..wh..opq';
+export const whiteout = '.wh.';
+export const opaqueMarker = '.wh..wh..opq';
 const newDirectory: FileMetadata = { mode: 0o755, uid: 0, gid: 0, mtime: 0 };
 /** As in Linux. */
 export const maxSymlinks = 40;
@@ -161,7 +161,7 @@ export function translateLayer(
 }
 
 /** Follows the symlinks in all but the last part of a path. */
-function resolvePath(path: string, symlinks: ReadonlyMap<string, string>, count: CountPath): string {
+export function resolvePath(path: string, symlinks: ReadonlyMap<string, string>, count: CountPath): string {
   const pending = partsOf(posix.join('/', path)).reverse();
   let resolved = '';
   let followed = 0;

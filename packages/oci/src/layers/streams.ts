@@ -6,11 +6,12 @@ import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
 import { Transform } from 'node:stream';
 import * as zlib from 'node:zlib';
 import { Decompress } from 'fzstd';
+import { layerTypes } from '../format/manifest.ts';
 
 /** Reads the archive in a file. Decompression errors are thrown to the reader. */
 export function readArchive(path: string): AsyncIterable<Buffer> {
   // An unreadable file throws here, where the caller can catch it.
-  const decompressor = decompressorFor(firstBytes(path));
+  const decompressor = decompressorFor(layerTypeOf(path));
   const file = createReadStream(path, { highWaterMark: 1 << 18 });
   if (!decompressor) return file;
   file.once('error', (error) => decompressor.destroy(error));
@@ -18,9 +19,16 @@ export function readArchive(path: string): AsyncIterable<Buffer> {
   return file.pipe(decompressor);
 }
 
-function decompressorFor(magic: string): Transform | undefined {
-  if (magic.startsWith('1f8b')) return zlib.createGunzip({ chunkSize: 1 << 18 });
-  return magic === '28b52ffd' ? createUnzstd() : undefined;
+/** The media type that fits the content of a file. */
+export function layerTypeOf(path: string): string {
+  const magic = firstBytes(path);
+  if (magic.startsWith('1f8b')) return layerTypes.gzip;
+  return magic === '28b52ffd' ? layerTypes.zstd : layerTypes.plain;
+}
+
+function decompressorFor(type: string): Transform | undefined {
+  if (type === layerTypes.gzip) return zlib.createGunzip({ chunkSize: 1 << 18 });
+  return type === layerTypes.zstd ? createUnzstd() : undefined;
 }
 
 /** Node's own zstd is five times as fast, but exists only since Node 22.15. */
@@ -51,7 +59,8 @@ function attempt(done: (error?: Error) => void, action: () => void): void {
   done();
 }
 
-function firstBytes(path: string): string {
+/** In hex. */
+export function firstBytes(path: string): string {
   const bytes = Buffer.alloc(4);
   const file = openSync(path, 'r');
   try {

@@ -212,7 +212,7 @@ const cannotMakeDevice = /Cannot mknod: Operation not permitted$/;
 const harmless = /^$|Cannot change ownership .*: Invalid argument$|Exiting with failure status due to previous errors$/;
 
 /** `canOverlay` is false when a whiteout was left out because the user or the file system does not allow it. */
-async function untar(
+export async function untar(
   archive: AsyncIterable<Buffer>,
   { target, users }: { readonly target: string; readonly users: UserNamespace },
 ): Promise<{ readonly canOverlay: boolean; readonly failure?: string }> {

@@ -1,6 +1,6 @@
 /**
- * Reads from registries by the OCI distribution API: manifests whole, layers as streams that can begin anywhere.
- * Mirrors are asked before the registry itself. The answers are not trusted: the caller compares digests.
+ * Talks to registries by the OCI distribution API: manifests whole, layers as streams that can begin anywhere.
+ * Reads go to the mirrors before the registry itself. The answers are not trusted: the caller compares digests.
  */
 import type { Readable } from 'node:stream';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';
@@ -23,11 +23,20 @@ export interface BlobBody {
   readonly offset: number;
 }
 
-/** All methods throw OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`. */
+/** Reads throw OperatingError `IMAGE_PULL_FAILED`, writes `IMAGE_PUSH_FAILED`, and both `REGISTRY_UNAVAILABLE`. */
 export interface RegistryClient {
   manifest(request: RegistryRequest, reference: string): Promise<Uint8Array>;
   /** A foreign layer that the registry lacks is fetched from its `urls`. */
   blob(request: RegistryRequest, blob: Descriptor, offset: number): Promise<BlobBody>;
+  /** Returns false if the registry has the blob already. */
+  putBlob(request: RegistryRequest, blob: Pick<Descriptor, 'digest' | 'size'>, open: () => Readable): Promise<boolean>;
+  putManifest(
+    request: RegistryRequest,
+    tag: string,
+    manifest: { readonly mediaType: string; readonly bytes: Uint8Array },
+  ): Promise<void>;
+  /** Gets any URL, without a credential. @throws OperatingError `DOWNLOAD_FAILED` */
+  download(url: URL, signal: AbortSignal): AsyncIterable<Buffer>;
   close(): Promise<void>;
 }
 
@@ -43,13 +52,19 @@ interface Exchange extends RegistryRequest {
   readonly endpoint: Endpoint;
 }
 
+/** The part of an exchange that decides where its requests may go. */
+type Route = Pick<Exchange, 'endpoint' | 'signal'>;
+
+/** The method is GET unless given. */
+type Message = Pick<Request, 'headers' | 'body'> & { readonly method?: Request['method'] };
+
 export function createRegistryClient({ settings, ...options }: RegistryClientOptions): RegistryClient {
   const transport = createTransport({ ...options, tlsOf: settings.tlsOf });
   /** Endpoint, repository and credential → the `Authorization` header that worked. */
   const authorizations = new Map<string, string>();
 
   /** A registry on localhost may send its clients to other local servers. Any other registry may not. */
-  const send = (request: Omit<Request, 'allowsLoopback' | 'signal'>, { endpoint, signal }: Exchange) => {
+  const send = (request: Omit<Request, 'allowsLoopback' | 'signal'>, { endpoint, signal }: Route) => {
     const { host } = new URL(endpoint.base);
     const isLocal = isLocalhost(host) && settings.allowsLoopback(host);
     const allowsLoopback = isLocal || (request.url.host === host && settings.allowsLoopback(host));
@@ -57,14 +72,10 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
   };
 
   /** A credential is sent only to the registry, not to the target of a redirect. */
-  const follow = async (
-    url: string,
-    headers: Readonly<Record<string, string>>,
-    exchange: Exchange,
-  ): Promise<Response> => {
-    let [at, sent] = [new URL(url), headers];
+  const follow = async (url: string, message: Message, exchange: Route): Promise<Response> => {
+    let [at, sent] = [new URL(url), message.headers];
     for (let step = 0; step <= maxRedirects; step += 1) {
-      const response = await send({ url: at, method: 'GET', headers: sent }, exchange);
+      const response = await send({ method: 'GET', ...message, url: at, headers: sent }, exchange);
       const location = textOf(response.headers['location']);
       if (![301, 302, 303, 307, 308].includes(response.statusCode) || location === undefined) return response;
       await response.body.dump();
@@ -93,29 +104,33 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
     return undefined;
   };
 
-  interface Ask {
+  interface Ask extends Message {
+    /** Below the repository. */
     readonly path: string;
-    readonly headers: Readonly<Record<string, string>>;
+    /** The URL that the registry has named for an upload, in place of `path`. */
+    readonly location?: URL;
   }
 
-  const askOne = async ({ path, headers }: Ask, exchange: Exchange): Promise<Response> => {
+  const askOne = async ({ path, location, ...message }: Ask, exchange: Exchange): Promise<Response> => {
     const { name, auth, endpoint } = exchange;
     const { base, mirrorOf } = endpoint;
     const stands = mirrorOf === undefined ? '' : `?ns=${encodeURIComponent(mirrorOf)}`;
-    const url = `${base}/${name.repository}/${path}${stands}`;
+    const url = location?.href ?? `${base}/${name.repository}/${path}${stands}`;
+    if (new URL(url).origin !== new URL(base).origin) return follow(url, message, exchange);
+    const sendWith = (authorization: string | undefined): Promise<Response> =>
+      follow(url, { ...message, headers: { ...message.headers, ...(authorization && { authorization }) } }, exchange);
     // The registry's credential is never sent to its mirrors.
     const own =
       mirrorOf === undefined ? (auth ?? settings.credentialsOf(name.host)) : settings.credentialsOf(new URL(base).host);
     const key = JSON.stringify([base, name.repository, own]);
-    const known = authorizations.get(key);
-    const first = await follow(url, { ...headers, ...(known !== undefined && { authorization: known }) }, exchange);
+    const first = await sendWith(authorizations.get(key));
     if (first.statusCode !== 401) return first;
     authorizations.delete(key);
     const authorization = await authorizationFor(first, { ...exchange, auth: own });
     if (authorization === undefined) return first;
     await first.body.dump();
     authorizations.set(key, authorization);
-    return follow(url, { ...headers, authorization }, exchange);
+    return sendWith(authorization);
   };
 
   const ask = async (what: Ask, request: RegistryRequest): Promise<Response> => {
@@ -129,12 +144,32 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
         failures.push(await rejectionOf(response, `${host}/${repository}`));
       } catch (error) {
         if (request.signal.aborted || codeOf(error) === 'IMAGE_PULL_FAILED') throw error;
-        const message = `the registry ${endpoint.base.replace(/\/v2$/, '')} can't be reached: ${reasonOf(error)}`;
-        failures.push(new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error }));
+        failures.push(unreachable(endpoint, error));
       }
     }
     // A rejection by one endpoint is more informative than the failure to reach another.
     throw failures.findLast(({ code }) => code !== 'REGISTRY_UNAVAILABLE') ?? failures.at(-1) ?? noEndpoint(host);
+  };
+
+  /** Sends a request of a push, which no mirror gets: to the given endpoint, or to the first one that answers. */
+  const write = async (what: Ask, request: RegistryRequest | Exchange, expected: readonly number[]) => {
+    const { host } = request.name;
+    const endpoints = 'endpoint' in request ? [request.endpoint] : settings.endpointsOf(host);
+    let failure: OperatingError | undefined;
+    for (const endpoint of endpoints.filter(({ mirrorOf }) => mirrorOf === undefined)) {
+      if (endpoint.isPlain && failure && !speaksNoTls(failure.cause)) continue;
+      try {
+        const exchange = { ...request, endpoint };
+        const response = await askOne(what, exchange);
+        if (!expected.includes(response.statusCode)) throw await refusalOf(response, request.name);
+        await response.body.dump();
+        return { statusCode: response.statusCode, location: textOf(response.headers['location']) ?? '', exchange };
+      } catch (error) {
+        if (request.signal.aborted || error instanceof OperatingError) throw error;
+        failure = unreachable(endpoint, error);
+      }
+    }
+    throw failure ?? noEndpoint(host);
   };
 
   /** The URLs get no credential, and the loopback rule holds for them as for a redirect of the registry. */
@@ -143,7 +178,7 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
     let failure = '';
     for (const url of urls) {
       try {
-        const response = await follow(url, headers, { ...request, endpoint });
+        const response = await follow(url, { headers }, { ...request, endpoint });
         if (hasContent(response)) return response;
         await response.body.dump();
         failure = `${url} responded with status ${response.statusCode}`;
@@ -168,6 +203,35 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
         return askForeign(urls, what, request);
       });
       return { stream: body, offset: statusCode === 206 ? offset : 0 };
+    },
+    async putBlob(request, { digest, size }, open) {
+      const head = await write({ method: 'HEAD', path: `blobs/${digest}`, headers: {} }, request, [200, 404]);
+      if (head.statusCode === 200) return false;
+      const { exchange } = head;
+      const path = 'blobs/uploads/';
+      const started = await write({ method: 'POST', path, headers: {} }, exchange, [202]);
+      const location = new URL(started.location, `${exchange.endpoint.base}/${request.name.repository}/${path}`);
+      location.searchParams.set('digest', digest);
+      const headers = { 'content-type': 'application/octet-stream', 'content-length': String(size) };
+      await write({ method: 'PUT', path, location, headers, body: open }, exchange, [201]);
+      return true;
+    },
+    async putManifest(request, tag, { mediaType, bytes }) {
+      const headers = { 'content-type': mediaType };
+      await write({ method: 'PUT', path: `manifests/${tag}`, headers, body: bytes }, request, [201]);
+    },
+    async *download(url, signal) {
+      try {
+        const endpoint = { base: url.origin, mirrorOf: undefined };
+        const { statusCode, body } = await follow(url.href, { headers: {} }, { endpoint, signal });
+        if (statusCode !== 200) {
+          await body.dump();
+          throw new Error(`the server responded with status ${statusCode}`);
+        }
+        yield* body as AsyncIterable<Buffer>;
+      } catch (error) {
+        throw new OperatingError('DOWNLOAD_FAILED', `failed to download: ${reasonOf(error)}`, { cause: error });
+      }
     },
     close: () => transport.close(),
   };
@@ -200,6 +264,19 @@ async function rejectionOf({ statusCode, body }: Response, image: string): Promi
   };
   const reason = reasons[statusCode] ?? `the registry responded with status ${statusCode}`;
   return new OperatingError('IMAGE_PULL_FAILED', `${image}: ${reason}`);
+}
+
+async function refusalOf({ statusCode, body }: Response, { host, repository }: ImageName): Promise<OperatingError> {
+  const detail = /"message"\s*:\s*"([^"]*)"/.exec((await readAll(body)).toString())?.[1];
+  const reason = [401, 403].includes(statusCode)
+    ? 'push access denied: log in with `docker login`, or give a credential with --registries'
+    : `the registry responded with status ${statusCode}${detail === undefined ? '' : `: ${detail}`}`;
+  return new OperatingError('IMAGE_PUSH_FAILED', `${host}/${repository}: ${reason}`);
+}
+
+function unreachable({ base }: Endpoint, cause: unknown): OperatingError {
+  const message = `the registry ${base.replace(/\/v2$/, '')} can't be reached: ${reasonOf(cause)}`;
+  return new OperatingError('REGISTRY_UNAVAILABLE', message, { cause });
 }
 
 function reasonOf(error: unknown): string {

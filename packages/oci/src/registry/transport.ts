@@ -8,6 +8,7 @@
 import { once } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
 import { type Socket, connect, isIP } from 'node:net';
+import type { Readable } from 'node:stream';
 import { type SecureContext, connect as connectTls, createSecureContext } from 'node:tls';
 import { type Clock, type DialTarget, codeOf, dialRemote, dialTcp, sleep, timeoutSignal } from '@flotilla/base';
 import type { Dispatcher } from 'undici';
@@ -27,9 +28,10 @@ export interface TransportOptions {
 
 export interface Request {
   readonly url: URL;
-  readonly method: 'GET' | 'POST';
+  readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT';
   readonly headers: Readonly<Record<string, string>>;
-  readonly body?: string;
+  /** A function opens a stream for each attempt. */
+  readonly body?: string | Uint8Array | (() => Readable);
   readonly allowsLoopback: boolean;
   readonly signal: AbortSignal;
 }
@@ -80,7 +82,8 @@ export function createTransport(options: TransportOptions): Transport {
     return agent;
   };
 
-  const sendOnce = async ({ url, allowsLoopback, ...request }: Request): Promise<Response> => {
+  const sendOnce = async ({ url, allowsLoopback, body = '', ...rest }: Request): Promise<Response> => {
+    const request = { ...rest, body: typeof body === 'function' ? body() : body || null };
     const proxy = url.protocol === 'http:' ? proxyFor(url, env) : undefined;
     const path = url.pathname + url.search;
     if (!proxy) return (await agentFor(allowsLoopback)).request({ ...request, origin: url.origin, path });

@@ -76,7 +76,7 @@ export interface ImageStore {
   read(manifestDigest: string): StoredImage | undefined;
   blobPath(digest: string): string;
   /** False also for a blob of the wrong size. */
-  hasBlob(blob: Descriptor): boolean;
+  hasBlob(blob: Pick<Descriptor, 'digest' | 'size'>): boolean;
   /** Stores a document under its digest, and returns the digest. */
   writeBlob(bytes: Uint8Array): Promise<string>;
   layerPath(users: string, chain: string): string;

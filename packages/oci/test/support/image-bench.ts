@@ -2,13 +2,14 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import { createInterface } from 'node:readline';
 import { buffer, text } from 'node:stream/consumers';
-import { pack, type Header } from 'tar-stream';
+import { gunzipSync } from 'node:zlib';
+import { extract, pack, type Header } from 'tar-stream';
 import type { Secret } from '@flotilla/api';
 import type { Test } from 'tap';
 import type { KeyPair } from './certificates.ts';
@@ -247,4 +248,49 @@ async function run(file: string, args: readonly string[]): Promise<void> {
   const child = spawn(file, args, { env, stdio: ['ignore', 'ignore', 'pipe'] });
   const [complaint, [code]] = await Promise.all([text(child.stderr), once(child, 'close') as Promise<[number | null]>]);
   if (code !== 0) throw new Error(`${file} ${args.join(' ')}: ${complaint}`);
+}
+
+export interface ImageFile {
+  /** E.g. `file 644 0:0`. */
+  readonly kind: string;
+  /** A file's bytes in latin1, or a symlink's target. */
+  readonly text: string;
+}
+
+export interface ImageContent {
+  readonly files: ReadonlyMap<string, ImageFile>;
+  readonly config: Readonly<Record<string, unknown>>;
+}
+
+/** Flattens the layers of an image, with none of the code under test. */
+export async function readImage(manifest: unknown, blobPath: (digest: string) => string): Promise<ImageContent> {
+  const { config, layers } = manifest as { config: { digest: string }; layers: { digest: string }[] };
+  const files = new Map<string, ImageFile>();
+  const removeBelow = (directory: string): void => {
+    for (const path of files.keys()) if (path.startsWith(`${directory}/`)) files.delete(path);
+  };
+  for (const { digest } of layers) {
+    const bytes = readFileSync(blobPath(digest));
+    const archive = extract();
+    archive.end(bytes[0] === 0x1f ? gunzipSync(bytes) : bytes);
+    for await (const entry of archive) {
+      const { name, type, mode, uid, gid, linkname, pax } = entry.header as typeof entry.header & { pax?: object };
+      const owner = { uid, gid, ...pax };
+      const path = posix.resolve('/', name);
+      const text = (await buffer(entry as AsyncIterable<Buffer>)).toString('latin1');
+      const hidden = path.replace(/\/\.wh\.(?=[^/]*$)/, '/');
+      if (path.endsWith('/.wh..wh..opq')) removeBelow(posix.dirname(path));
+      else if (hidden !== path) {
+        files.delete(hidden);
+        removeBelow(hidden);
+      } else if (path !== '/') {
+        if (type !== 'directory' && files.has(path)) removeBelow(path);
+        const kind = `${type} ${(mode & 0o7777).toString(8)} ${owner.uid}:${owner.gid}`;
+        const target = type === 'link' ? files.get(posix.resolve('/', linkname)) : undefined;
+        files.set(path, target ?? { kind, text: type === 'symlink' ? linkname : text });
+      }
+    }
+  }
+  const document = JSON.parse(readFileSync(blobPath(config.digest), 'utf8')) as Pick<ImageContent, 'config'>;
+  return { files, config: document.config };
 }

@@ -36,9 +36,7 @@ export function withImageImport(images: ImageService, options: ImageImportOption
     const library = openImageLibrary({ directory, clock });
     try {
       const id = await library.pull(name, { shared, signal });
-      const manifest = library.store.read(shared.digest)?.manifest;
-      const blobs = manifest ? [manifest.config, ...manifest.layers] : [];
-      await runImport(writeArchive(library.store, { name, digest: shared.digest, blobs }), endpoint);
+      await runImport(writeArchive(library.store, [{ name, digest: shared.digest }]), endpoint);
       for (let polls = 0; (await idOf(name)) !== id; polls += 1) {
         if (polls === maxPolls)
           throw new OperatingError('IMAGE_PULL_FAILED', 'containerd does not list the imported image');

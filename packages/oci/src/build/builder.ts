@@ -1,0 +1,170 @@
+/** Builds an image from a Dockerfile, into the image store. */
+import { statSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { type Clock, OperatingError, endAll } from '@flotilla/base';
+import { subordinateIdsRemedy } from '@flotilla/linux';
+import { formatImageName, parseTag } from '../format/image-name.ts';
+import { digestOf } from '../format/manifest.ts';
+import { type ImageLibrary, platform } from '../image-library.ts';
+import { createUnpacker } from '../layers/unpacking.ts';
+import { blobsOf } from '../store/image-store.ts';
+import { type Dockerfile, type StageSource, parseDockerfile } from './dockerfile/parser.ts';
+import { invalid } from './dockerfile/words.ts';
+import { memoize, openContext, readBuildFile } from './files/context.ts';
+import { parseIgnoreRules } from './files/patterns.ts';
+import { wordsOf } from './instructions/config.ts';
+import { isProxyArg } from './instructions/run.ts';
+import type { StepRunner } from './instructions/step-runner.ts';
+import { type StepProgress, createProgress } from './progress.ts';
+import { type BuildCache, openBuildCache } from './stage/cache.ts';
+import { type Stage, describeStage, splitAssignment, stageOfImage } from './stage/stage.ts';
+import { buildStage, checkPlatform } from './stages.ts';
+
+export interface BuildRequest {
+  /** The directory of the build context. */
+  readonly context: string;
+  /** Path. Default: `Dockerfile` in the context. */
+  readonly dockerfile?: string | undefined;
+  /** Takes the place of the file's text. */
+  readonly dockerfileText?: string | undefined;
+  /** An image without a tag is named by its digest. */
+  readonly tags: readonly string[];
+  /** Default: the last stage. */
+  readonly target?: string | undefined;
+  readonly args?: Readonly<Record<string, string>> | undefined;
+  readonly labels?: Readonly<Record<string, string>> | undefined;
+  readonly secrets?: Readonly<Record<string, Uint8Array>> | undefined;
+  /** Must be the machine's. */
+  readonly platform?: string | undefined;
+  readonly noCache?: boolean | undefined;
+  /** Pulls base images even if the store has them. */
+  readonly pull?: boolean | undefined;
+  readonly network?: 'default' | 'none' | undefined;
+}
+
+export interface BuildOptions {
+  readonly library: ImageLibrary;
+  /** Makes sure that the library has an image. @param pull see `BuildRequest` */
+  provideImage(name: string, options: { readonly pull: boolean }): Promise<void>;
+  /** Called at the first RUN that is not cached. The build closes the runner. */
+  openRunner(): Promise<StepRunner>;
+  readonly report: (line: string) => void;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+export interface BuiltImage {
+  /** Digest of its config. */
+  readonly id: string;
+  /** Canonical references. */
+  readonly names: readonly string[];
+}
+
+/** @throws OperatingError `BUILD_FAILED`, which names the line; `IMAGE_NAME_INVALID` */
+export async function build(request: BuildRequest, options: BuildOptions): Promise<BuiltImage> {
+  const { library, report, clock, signal } = options;
+  const tags = request.tags.map((tag) => formatImageName(parseTag(tag)));
+  if (request.platform !== undefined) checkPlatform(request.platform, { platform });
+  const { dockerfile, context } = readSources(request);
+  const target = targetOf(dockerfile, request.target);
+  const givenArgs = new Map(Object.entries(request.args ?? {}));
+  for (const name of undeclaredArgs(dockerfile, givenArgs)) report(`WARNING: the Dockerfile has no ARG ${name}`);
+  const beginStep = createProgress(report, clock);
+  const cache = openBuildCache(library.store);
+  let runner: StepRunner | undefined;
+  const sandbox = memoize(async () => {
+    runner = await options.openRunner();
+    if (!runner.users.hasOtherUsers) report(`WARNING: ${oneUserWarning}; for exact owners, ${subordinateIdsRemedy()}`);
+    return { runner, unpacker: createUnpacker({ store: library.store, users: runner.users, clock }) };
+  });
+  try {
+    const stage = await buildStage(target, {
+      dockerfile,
+      context,
+      cache,
+      platform,
+      givenArgs,
+      secrets: new Map(Object.entries(request.secrets ?? {})),
+      network: request.network ?? 'default',
+      noCache: request.noCache ?? false,
+      sandbox,
+      download: (url) => library.download(url, signal),
+      async findImage(name) {
+        const progress = beginStep(`FROM ${name}`);
+        await options.provideImage(name, { pull: request.pull ?? false });
+        const stored = library.find(name)?.stored;
+        if (stored) cache.hold({ blobs: blobsOf(stored.manifest) });
+        if (!stored?.manifest.layers.every(library.store.hasBlob)) throw invalid(`${name} was removed meanwhile`);
+        progress.done();
+        return stageOfImage(library.store, stored, platform);
+      },
+      beginStep,
+      clock,
+      signal,
+    });
+    const labels = { ...stage.config.Labels, ...request.labels };
+    if (Object.keys(labels).length > 0) stage.config = { ...stage.config, Labels: labels };
+    return await commit(stage, { ...options, tags, cache, progress: beginStep('exporting to image') });
+  } finally {
+    await endAll([() => runner?.close(), () => cache.close()]);
+  }
+}
+
+const oneUserWarning =
+  'RUN has only one user id, so chown and su in it have no effect, and new files belong to its USER';
+
+function failure(message: string, cause?: unknown): OperatingError {
+  return new OperatingError('BUILD_FAILED', message, { cause });
+}
+
+function readSources({ context, dockerfile: path = join(context, 'Dockerfile'), dockerfileText }: BuildRequest) {
+  if (statSync(context, { throwIfNoEntry: false })?.isDirectory() !== true)
+    throw failure(`the build context ${context} is not a directory`);
+  const text = dockerfileText ?? readBuildFile(path, context);
+  if (text === undefined) throw failure(`there is no ${path}: name the Dockerfile with --file`);
+  const ignored =
+    readBuildFile(`${path}.dockerignore`, context) ?? readBuildFile(join(context, '.dockerignore'), context);
+  return {
+    dockerfile: parseDockerfile(text, relative('', path).startsWith('..') ? path : relative('', path)),
+    context: openContext(context, parseIgnoreRules(ignored?.split('\n') ?? [])),
+  };
+}
+
+function targetOf({ stages }: Dockerfile, name = ''): StageSource {
+  const target = name === '' ? stages.at(-1) : stages.find((stage) => stage.name === name.toLowerCase());
+  if (target) return target;
+  const names = stages.flatMap((stage) => stage.name ?? []);
+  throw failure(`target stage "${name}" could not be found; the named stages are: ${names.join(', ') || 'none'}`);
+}
+
+function undeclaredArgs({ globals, stages }: Dockerfile, given: ReadonlyMap<string, string>): readonly string[] {
+  const declared = [...globals, ...stages.flatMap(({ instructions }) => instructions)]
+    .filter(({ keyword }) => keyword === 'ARG')
+    .flatMap(wordsOf)
+    .map((word) => splitAssignment(word)[0]);
+  return [...given.keys()].filter((name) => !declared.includes(name) && !isProxyArg(name));
+}
+
+interface CommitOptions extends Pick<BuildOptions, 'library' | 'clock'> {
+  readonly tags: readonly string[];
+  readonly cache: BuildCache;
+  readonly progress: StepProgress;
+}
+
+async function commit(stage: Stage, { library, tags, cache, progress, clock }: CommitOptions): Promise<BuiltImage> {
+  const { store } = library;
+  const { image, configBytes, manifestBytes } = describeStage(stage, platform);
+  const { id, manifest } = image;
+  const digest = digestOf(manifestBytes);
+  cache.hold({ blobs: [id, digest] });
+  await Promise.all([store.writeBlob(configBytes), store.writeBlob(manifestBytes)]);
+  progress.log(`writing image ${id}`);
+  const size = [manifest.config, ...manifest.layers].reduce((sum, blob) => sum + blob.size, 0);
+  const names = tags.length > 0 ? tags : [`localhost/untagged@${digest}`];
+  for (const name of names) {
+    await store.name({ name, id, manifest: digest, size, createdAtMs: clock.wallMs() });
+    progress.log(`naming to ${name}`);
+  }
+  progress.done();
+  return { id, names };
+}

@@ -1,0 +1,184 @@
+/**
+ * Parses a Dockerfile into stages of instructions, as BuildKit does. Variables are not expanded here, because their values
+ * depend on the base image.
+ */
+import { OperatingError } from '@flotilla/base';
+import { splitWords } from './words.ts';
+
+export interface Instruction {
+  /** E.g. `Dockerfile:12`. */
+  readonly location: string;
+  /** In upper case. */
+  readonly keyword: string;
+  /** A flag without a value has `true`. */
+  readonly flags: readonly (readonly [name: string, value: string])[];
+  /** The text after the flags. */
+  readonly text: string;
+  /** The whole instruction on one line, without its here-documents. */
+  readonly source: string;
+  readonly heredocs: readonly Heredoc[];
+  readonly escape: string;
+}
+
+export interface Heredoc {
+  /** As written, e.g. `<<-"EOF"`. */
+  readonly marker: string;
+  readonly name: string;
+  /** As written, up to the line that ends it. */
+  readonly raw: string;
+  /** Without the leading tabs that `<<-` removes. */
+  readonly content: string;
+  /** False if the name is quoted. */
+  readonly expands: boolean;
+}
+
+export interface StageSource {
+  readonly from: Instruction;
+  readonly base: string;
+  /** In lower case. */
+  readonly name: string | undefined;
+  readonly instructions: readonly Instruction[];
+}
+
+export interface Dockerfile {
+  /** The ARG instructions before the first FROM. */
+  readonly globals: readonly Instruction[];
+  readonly stages: readonly StageSource[];
+}
+
+/** Keyword → its flags. */
+const keywords: ReadonlyMap<string, readonly string[]> = new Map([
+  ['ADD', ['checksum', 'chmod', 'chown', 'exclude', 'link', 'unpack']],
+  ['COPY', ['chmod', 'chown', 'exclude', 'from', 'link', 'parents']],
+  ['FROM', ['platform']],
+  ['HEALTHCHECK', ['interval', 'retries', 'start-interval', 'start-period', 'timeout']],
+  ['RUN', ['mount', 'network']],
+  ...'ARG CMD ENTRYPOINT ENV EXPOSE LABEL MAINTAINER ONBUILD SHELL STOPSIGNAL USER VOLUME WORKDIR'
+    .split(' ')
+    .map((keyword): [string, string[]] => [keyword, []]),
+]);
+
+/** An error that names its place in the Dockerfile. */
+export function failureAt(location: string, message: string, cause?: unknown): OperatingError {
+  return new OperatingError('BUILD_FAILED', `${location}: ${message}`, { cause });
+}
+
+/** @param name of the file, for errors @throws OperatingError `BUILD_FAILED` */
+export function parseDockerfile(text: string, name: string): Dockerfile {
+  const globals: Instruction[] = [];
+  const stages: (StageSource & { readonly instructions: Instruction[] })[] = [];
+  for (const instruction of parseInstructions(text, (line) => `${name}:${line}`)) {
+    const { keyword, location } = instruction;
+    const stage = stages.at(-1);
+    if (keyword === 'FROM') stages.push({ ...parseFrom(instruction, stages), instructions: [] });
+    else if (stage) stage.instructions.push(instruction);
+    else if (keyword === 'ARG') globals.push(instruction);
+    else throw failureAt(location, `${keyword} comes before the first FROM`);
+  }
+  if (stages.length === 0) throw failureAt(name, 'there is no FROM instruction');
+  return { globals, stages };
+}
+
+function parseFrom(from: Instruction, earlier: readonly StageSource[]): Omit<StageSource, 'instructions'> {
+  const [, base, given] = /^(\S+)(?:\s+as\s+([a-z][\w.-]*))?$/i.exec(from.text) ?? [];
+  if (base === undefined) throw failureAt(from.location, 'write FROM IMAGE, or FROM IMAGE AS NAME');
+  const name = given?.toLowerCase();
+  if (name !== undefined && earlier.some((stage) => stage.name === name))
+    throw failureAt(from.location, `duplicate stage name "${name}"`);
+  return { from, base, name };
+}
+
+/** @throws OperatingError `BUILD_FAILED` */
+export function* parseInstructions(text: string, locate: (line: number) => string): Generator<Instruction> {
+  const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/);
+  const escape = parseDirectives(lines, locate);
+  for (let at = 0; at < lines.length;) {
+    const location = locate(at + 1);
+    let source = '';
+    for (let continues = true; continues && at < lines.length;) {
+      const line = lines[at++] ?? '';
+      const trimmed = line.trimEnd();
+      const isBlank = /^\s*(?:#|$)/.test(line);
+      continues = isBlank ? source !== '' : trimmed.endsWith(escape) && trimmed.at(-2) !== escape;
+      if (!isBlank) source += continues ? trimmed.slice(0, -1) : line;
+    }
+    if (source.trim() === '') continue;
+    const head = parseLine(source.trim(), { location, escape });
+    const heredocs = markersOf(head).map(({ stripsTabs, ...marker }) => {
+      const strip = (part: string): string => (stripsTabs ? part.replace(/^\t+/gm, '') : part);
+      const start = at;
+      while (at < lines.length && strip(lines[at] ?? '') !== marker.name) at += 1;
+      if (at === lines.length) throw failureAt(location, `no line ends the here-document ${marker.name}`);
+      const raw = [...lines.slice(start, at++), ''].join('\n');
+      return { ...marker, raw, content: strip(raw) };
+    });
+    yield { ...head, heredocs };
+  }
+}
+
+/** Returns the escape character. */
+function parseDirectives(lines: readonly string[], locate: (line: number) => string): string {
+  let escape = '\\';
+  for (const [index, line] of lines.entries()) {
+    const [, name = '', value] = /^#\s*(syntax|escape|check)\s*=\s*(\S.*)$/i.exec(line.trim()) ?? [];
+    if (value === undefined) break;
+    const isSupported = {
+      syntax: /^(?:docker\.io\/)?docker\/dockerfile(?:-upstream)?(?:[:@]|$)/.test(value),
+      escape: value === '\\' || value === '`',
+      // There are no lint rules, so none can fail the build.
+      check: !/error\s*=\s*true/i.test(value),
+    }[name.toLowerCase()];
+    if (isSupported !== true) throw failureAt(locate(index + 1), `the directive ${name}=${value} is not supported`);
+    if (name.toLowerCase() === 'escape') escape = value;
+  }
+  return escape;
+}
+
+type Line = Omit<Instruction, 'heredocs'>;
+
+function parseLine(source: string, { location, escape }: Pick<Line, 'location' | 'escape'>): Line {
+  const [word = ''] = source.split(/\s/, 1);
+  const keyword = word.toUpperCase();
+  const known = keywords.get(keyword);
+  if (!known) throw failureAt(location, `unknown instruction: ${word}`);
+  const flags: [string, string][] = [];
+  let text = source.slice(word.length).trimStart();
+  while (/^--\w/.test(text)) {
+    const [flag = ''] = splitWords(text, escape);
+    const [, name = '', value = 'true'] = /^--([^=]*)(?:=(.*))?$/.exec(flag) ?? [];
+    if (!known.includes(name)) throw failureAt(location, `${keyword} --${name} is not supported`);
+    if (name !== 'mount' && name !== 'exclude' && flags.some(([other]) => other === name))
+      throw failureAt(location, `duplicate flag --${name}`);
+    flags.push([name, value]);
+    text = text.slice(flag.length).trimStart();
+  }
+  if (text === '') throw failureAt(location, `${keyword} needs an argument`);
+  return { location, keyword, flags, text, source, escape };
+}
+
+/** Quoted text and arithmetic are matched too, so that a `<<` in them is passed over. */
+const markers = /"(?:\\.|[^"\\])*"|'[^']*'|\\.|\(\([^)]*\)\)|(?<=^|\s)\d*<<(-?)\s*(["']?)([A-Za-z_.][^\s"'<>;|&)]*)\2/g;
+
+function markersOf({ source, text }: Line) {
+  if (!/^(?:ONBUILD\s+)?(?:RUN|COPY|ADD)\s/i.test(source) || parseJsonForm(text)) return [];
+  return [...text.matchAll(markers)].flatMap(([marker, dash, quote, name]) =>
+    name === undefined ? [] : [{ marker, name, stripsTabs: dash === '-', expands: quote === '' }],
+  );
+}
+
+/** The words of `["a", "b"]`. Undefined for any other text, which is the shell form. */
+export function parseJsonForm(text: string): readonly string[] | undefined {
+  if (!text.startsWith('[')) return undefined;
+  try {
+    const value: unknown = JSON.parse(text);
+    return Array.isArray(value) && value.every((word) => typeof word === 'string') ? value : undefined;
+  } catch {
+    // A shell command may begin with a bracket too.
+    return undefined;
+  }
+}
+
+/** Writes some text of an instruction again, with the here-documents that follow it. */
+export function withHeredocs({ text, heredocs }: Instruction): string {
+  return [text, ...heredocs.map(({ raw, name }) => raw + name)].join('\n');
+}

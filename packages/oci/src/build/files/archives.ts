@@ -1,0 +1,150 @@
+/**
+ * Converts between tar files and trees. Files are copied from one tar file to another without being unpacked, so their
+ * owners stay exact whoever builds.
+ */
+import { createHash } from 'node:crypto';
+import { posix } from 'node:path';
+import { opaqueMarker, resolvePath, whiteout } from '../../layers/entries.ts';
+import { readArchive } from '../../layers/streams.ts';
+import {
+  type TarEntry,
+  blockBytes,
+  formatHeader,
+  metadataOf,
+  newHeader,
+  padding,
+  readTar,
+  tarTypes,
+} from '../../layers/tar.ts';
+import { invalid } from '../dockerfile/words.ts';
+import { type Content, type FileNode, fromLatin1, newDirectory, nodeAt, put } from './tree.ts';
+
+/** An entry of a tar file, as JSON. */
+export interface ListedEntry extends Omit<FileNode, 'content' | 'children'> {
+  readonly path: string;
+  readonly size: number;
+  readonly digest?: string;
+}
+
+/** Offset and end of `devmajor` and `devminor` in a header. */
+const deviceField = [329, 345] as const;
+
+async function* entriesOf(archive: string): AsyncGenerator<TarEntry> {
+  const chunks = readArchive(archive)[Symbol.asyncIterator]();
+  try {
+    yield* readTar(chunks);
+  } finally {
+    await chunks.return?.();
+  }
+}
+
+/** Paths are resolved as when a layer is unpacked. */
+export async function* listArchive(archive: string): AsyncGenerator<ListedEntry> {
+  const symlinks = new Map<string, string>();
+  const inside = (path: string): string => resolvePath(path, symlinks, () => undefined);
+  for await (const entry of entriesOf(archive)) {
+    const { type, size } = entry;
+    const path = inside(entry.path);
+    if (type === tarTypes.symlink) symlinks.set(path, entry.link);
+    else symlinks.delete(path);
+    const hash = createHash('sha256');
+    for await (const chunk of entry.content) hash.update(chunk);
+    const records = [...entry.records].filter(([key]) => /^(?:SCHILY\.xattr|GNU\.sparse)\./.test(key));
+    yield {
+      path,
+      type,
+      size,
+      ...metadataOf(entry),
+      ...(records.length > 0 && { records }),
+      ...(type === tarTypes.symlink && { link: entry.link }),
+      ...(type === tarTypes.hardLink && { link: inside(entry.link) }),
+      ...(/[34]/.test(type) && { device: entry.block.toString('latin1', ...deviceField) }),
+      ...(/[07]/.test(type) && { digest: `sha256:${hash.digest('hex')}` }),
+    };
+  }
+}
+
+export interface Listing {
+  readonly archive: string;
+  readonly entries: readonly ListedEntry[];
+}
+
+/** Applies a layer, or adds the files of another archive, to a tree. */
+export function applyListing(root: FileNode, { archive, entries }: Listing): void {
+  const isWhiteout = ({ path }: ListedEntry): boolean => posix.basename(path).startsWith(whiteout);
+  for (const { path } of entries.filter(isWhiteout)) {
+    const [siblings, name] = [nodeAt(root, posix.dirname(path))?.children?.(), posix.basename(path)];
+    if (name === opaqueMarker) siblings?.clear();
+    else siblings?.delete(name.slice(whiteout.length));
+  }
+  for (const [position, entry] of entries.entries()) {
+    const { path, size, digest, ...node } = entry;
+    if (isWhiteout(entry)) continue;
+    if (node.type === tarTypes.hardLink) {
+      const target = nodeAt(root, node.link ?? '');
+      if (!target || target.children) throw invalid(`the hard link ${fromLatin1(path)} has no target in its archive`);
+      put(root, path, target);
+    } else if (digest !== undefined) {
+      put(root, path, { ...node, content: { size, digest: () => digest, source: { archive, position } } });
+    } else put(root, path, node.type === tarTypes.directory ? newDirectory(node) : node);
+  }
+}
+
+type Placed = readonly [path: string, node: FileNode];
+
+/** Writes a tar file. Each archive that holds some of the content is read once. @param entries parents first */
+export async function* writeEntries(entries: Iterable<Placed>): AsyncGenerator<Buffer> {
+  const written = new Map<Content, string>();
+  async function* write([path, node]: Placed, bytes: Iterable<Buffer> | AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+    const { content } = node;
+    const first = content && written.get(content);
+    if (first !== undefined) yield headerOf(path, { ...node, type: tarTypes.hardLink, link: first }, 0);
+    else yield headerOf(path, node, content?.size ?? 0);
+    if (!content || first !== undefined) return;
+    written.set(content, path);
+    yield* bytes;
+    yield padding(content.size);
+  }
+  /** Archive → position → the files with that content. */
+  const members = new Map<string, Map<number, Placed[]>>();
+  for (const entry of entries) {
+    const source = entry[1].content?.source;
+    if (typeof source !== 'object') {
+      yield* write(entry, source?.() ?? []);
+      continue;
+    }
+    const wanted = members.get(source.archive) ?? new Map<number, Placed[]>();
+    members.set(source.archive, wanted.set(source.position, [...(wanted.get(source.position) ?? []), entry]));
+  }
+  for (const [archive, wanted] of members) {
+    let position = 0;
+    for await (const { content } of entriesOf(archive)) {
+      for (const entry of wanted.get(position) ?? []) yield* write(entry, content);
+      if (wanted.delete(position++) && wanted.size === 0) break;
+      for await (const _ of content);
+    }
+    if (wanted.size > 0) throw invalid(`${archive} is damaged`);
+  }
+  yield Buffer.alloc(2 * blockBytes);
+}
+
+function headerOf(path: string, node: FileNode, size: number): Buffer {
+  const { type, mode, uid, gid, mtime, link = '', records = [], device = '' } = node;
+  const header = newHeader(type, path, { mode, uid, gid, mtime });
+  header.block.write(device, deviceField[0], 'latin1');
+  return formatHeader({ ...header, link, size, records: new Map([...header.records, ...records]) });
+}
+
+/** The bytes of a file. */
+export async function* readContent({ source }: Content): AsyncGenerator<Buffer> {
+  if (typeof source === 'function') {
+    yield* source();
+    return;
+  }
+  let position = 0;
+  for await (const { content } of entriesOf(source.archive)) {
+    const isWanted = position++ === source.position;
+    for await (const chunk of content) if (isWanted) yield chunk;
+    if (isWanted) return;
+  }
+}

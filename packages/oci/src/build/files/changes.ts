@@ -1,0 +1,101 @@
+/** Turns the upper directory of an overlay into a layer: the reverse of `layers/entries.ts`. */
+import { once } from 'node:events';
+import { posix } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { markHandled } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
+import { opaqueMarker, partsOf, whiteout } from '../../layers/entries.ts';
+import { type TarHeader, blockBytes, formatHeader, newHeader, padding, readTar, tarTypes } from '../../layers/tar.ts';
+import { invalid } from '../dockerfile/words.ts';
+import { type FileNode, nodeAt } from './tree.ts';
+
+export interface ChangeOptions {
+  /** The files under the upper directory. */
+  readonly lower: FileNode;
+  /** Resolved paths. What was created only to mount something there is left out. */
+  readonly mountPoints: readonly string[];
+  readonly users: UserNamespace;
+  /** With one id all files on disk are root's. New ones then get this owner, and the others keep theirs. */
+  readonly owner: { readonly uid: number; readonly gid: number };
+}
+
+const tarOptions = [
+  '--create',
+  '--file=-',
+  '--format=posix',
+  '--sort=name',
+  '--numeric-owner',
+  '--warning=none',
+  '--xattrs',
+  '--xattrs-include=user.*',
+  '--xattrs-include=security.capability',
+];
+const overlayRecords = 'SCHILY.xattr.user.overlay.';
+
+/** Yields nothing if nothing has changed. @throws OperatingError `INSTRUCTION_FAILED` */
+export async function* readChanges(upper: string, options: ChangeOptions): AsyncGenerator<Buffer> {
+  const [file = '', ...args] = options.users.command(['tar', ...tarOptions, `--directory=${upper}`, '.']);
+  const child = spawn(file, args, { env: toolEnvironment(), stdio: ['ignore', 'pipe', 'pipe'] });
+  const ending = Promise.all([text(child.stderr), once(child, 'close')]);
+  markHandled(ending);
+  try {
+    const chunks = (child.stdout as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
+    yield* translateChanges(chunks, options);
+    while ((await chunks.next()).done !== true);
+    const [complaint] = await ending;
+    if (child.exitCode !== 0) throw invalid(`failed to read the changed files: ${complaint.trim()}`);
+  } finally {
+    child.kill('SIGKILL');
+  }
+}
+
+async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeOptions): AsyncGenerator<Buffer> {
+  const { lower, mountPoints } = options;
+  const whiteouts = new Set<string>();
+  /** New directories on the way to a mount point. They count only if they have other content. */
+  let heldBack: TarHeader[] = [];
+  let isEmpty = true;
+  for await (const entry of readTar(chunks)) {
+    const header = translateHeader(entry, options);
+    const { path, type, link, block } = header;
+    const old = nodeAt(lower, path);
+    if (path === '' || mountPoints.includes(path)) {
+      for await (const _ of entry.content);
+      continue;
+    }
+    heldBack = heldBack.filter((parent) => path.startsWith(`${parent.path}/`));
+    if (!old && type === tarTypes.directory && mountPoints.some((point) => point.startsWith(`${path}/`))) {
+      heldBack.push(header);
+      continue;
+    }
+    isEmpty = false;
+    yield* heldBack.splice(0).map(formatHeader);
+    const isDeviceZero = type === tarTypes.character && /^[0\0]*$/.test(block.toString('latin1', 329, 345));
+    if (isDeviceZero || (type === tarTypes.hardLink && whiteouts.has(link))) {
+      whiteouts.add(path);
+      yield marker(posix.dirname(path), whiteout + posix.basename(path));
+      continue;
+    }
+    yield formatHeader(header);
+    yield* entry.content;
+    yield padding(header.size);
+    if (old?.children && entry.records.get(`${overlayRecords}opaque`) === 'y') yield marker(path, opaqueMarker);
+  }
+  if (!isEmpty) yield Buffer.alloc(2 * blockBytes);
+}
+
+function translateHeader(header: TarHeader, { lower, users, owner }: ChangeOptions): TarHeader {
+  const path = partsOf(header.path).join('/');
+  const link = header.type === tarTypes.hardLink ? partsOf(header.link).join('/') : header.link;
+  const records = new Map([...header.records].filter(([key]) => !key.startsWith(overlayRecords)));
+  if (!users.hasOtherUsers) {
+    const { uid, gid } = nodeAt(lower, path) ?? owner;
+    records.set('uid', String(uid)).set('gid', String(gid));
+  }
+  return { ...header, path, link, records };
+}
+
+function marker(directory: string, name: string): Buffer {
+  return formatHeader(newHeader(tarTypes.file, posix.join(directory, name), { mode: 0, uid: 0, gid: 0, mtime: 0 }));
+}

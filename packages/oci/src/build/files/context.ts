@@ -1,0 +1,101 @@
+/** The build context as a tree. A directory is read when an instruction first looks into it. */
+import { createHash } from 'node:crypto';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  lstatSync,
+  openSync,
+  readFileSync,
+  readSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+} from 'node:fs';
+import { posix, resolve } from 'node:path';
+import { isBelow } from '@flotilla/linux';
+import { tarTypes } from '../../layers/tar.ts';
+import { failureAt } from '../dockerfile/parser.ts';
+import { invalid } from '../dockerfile/words.ts';
+import type { IgnoreRules } from './patterns.ts';
+import { type Content, type FileNode, fromLatin1, newDirectory, toLatin1 } from './tree.ts';
+
+const chunkBytes = 1 << 20;
+
+/** All files belong to root. Sockets, devices and FIFOs are left out. */
+export function openContext(directory: string, rules: IgnoreRules): FileNode {
+  const root = toLatin1(realpathSync(directory));
+  const onHost = (path: string): Buffer => Buffer.from(posix.join(root, path), 'latin1');
+
+  const childrenOf = (parent: string): (() => Map<string, FileNode>) =>
+    memoize(() => {
+      const children = new Map<string, FileNode>();
+      for (const name of readdirSync(onHost(parent), 'latin1')) {
+        const path = posix.join(parent, name);
+        const isIgnored = rules.ignores(path);
+        const node = isIgnored && !rules.mayKeepBelow(path) ? undefined : nodeOf(path);
+        if (node && (!isIgnored || node.children?.().size)) children.set(name, node);
+      }
+      return children;
+    });
+
+  const nodeOf = (path: string): FileNode | undefined => {
+    const stats = lstatSync(onHost(path), { throwIfNoEntry: false });
+    if (!stats) return undefined;
+    const metadata = { mode: stats.mode & 0o7777, uid: 0, gid: 0, mtime: Math.floor(stats.mtimeMs / 1000) };
+    if (stats.isDirectory()) return { ...metadata, type: tarTypes.directory, children: childrenOf(path) };
+    if (stats.isSymbolicLink())
+      return { ...metadata, type: tarTypes.symlink, link: readlinkSync(onHost(path), 'latin1') };
+    return stats.isFile()
+      ? { ...metadata, type: tarTypes.file, content: fileContent(onHost(path), stats.size) }
+      : undefined;
+  };
+
+  return { ...newDirectory(), children: childrenOf('') };
+}
+
+/** Every reading must find the same bytes, or the cache would keep a layer under the key of other content. @param path without symlinks */
+export function fileContent(path: Buffer, size: number): Content {
+  let known: string | undefined;
+  const changed = (): Error => invalid(`${fromLatin1(path.toString('latin1'))} has changed during the build`);
+  function* source(): Generator<Buffer> {
+    const file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+    try {
+      // A directory on the way may have been replaced by a symlink.
+      if (process.platform === 'linux' && !readlinkSync(`/proc/self/fd/${file}`, 'buffer').equals(path))
+        throw changed();
+      const hash = createHash('sha256');
+      for (let left = size; left > 0; left -= chunkBytes) {
+        const chunk = Buffer.allocUnsafe(Math.min(left, chunkBytes));
+        if (readSync(file, chunk) < chunk.length) throw changed();
+        hash.update(chunk);
+        yield chunk;
+      }
+      const digest = `sha256:${hash.digest('hex')}`;
+      if (digest !== (known ??= digest)) throw changed();
+    } finally {
+      closeSync(file);
+    }
+  }
+  const digest = (): string => {
+    if (known === undefined) for (const _ of source());
+    return known ?? '';
+  };
+  return { size, source, digest };
+}
+
+/**
+ * Reads a Dockerfile or an ignore file. Undefined if there is none.
+ * @throws OperatingError `BUILD_FAILED` if a symlink of the context leads out of it
+ */
+export function readBuildFile(path: string, context: string): string | undefined {
+  if (!existsSync(path)) return undefined;
+  if (isBelow(resolve(path), resolve(context)) && !isBelow(realpathSync(path), realpathSync(context)))
+    throw failureAt(path, 'a symlink leads out of the build context; name the file itself with --file');
+  return readFileSync(path, 'utf8').replace(/^\uFEFF/, '');
+}
+
+export function memoize<T>(compute: () => T): () => T {
+  let result: { readonly value: T } | undefined;
+  return () => (result ??= { value: compute() }).value;
+}

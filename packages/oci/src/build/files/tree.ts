@@ -1,0 +1,102 @@
+/**
+ * A file system as a tree in memory: the build context, a stage, or an archive. Every path of a Dockerfile is resolved in
+ * such a tree and never by the kernel, so neither `..` nor a symlink can lead out of it.
+ *
+ * Names and paths are latin1 strings, as in `layers/tar.ts`. Resolved paths have no leading or trailing slash.
+ */
+import { posix } from 'node:path';
+import { maxSymlinks, partsOf } from '../../layers/entries.ts';
+import { type FileMetadata, tarTypes } from '../../layers/tar.ts';
+import { invalid } from '../dockerfile/words.ts';
+
+export interface FileNode extends FileMetadata {
+  /** One of `tarTypes`, but never a hard link: such files share their `content`. */
+  readonly type: string;
+  /** The target of a symlink. */
+  readonly link?: string | undefined;
+  /** PAX records, for extended attributes. */
+  readonly records?: readonly (readonly [string, string])[] | undefined;
+  /** The numbers of a device, as in a tar header. */
+  readonly device?: string | undefined;
+  /** Only files have it. */
+  readonly content?: Content | undefined;
+  /** Only directories have them. */
+  readonly children?: (() => Map<string, FileNode>) | undefined;
+}
+
+export interface Content {
+  readonly size: number;
+  digest(): string;
+  /** The entry of a tar file, or a function that reads the bytes. */
+  readonly source: { readonly archive: string; readonly position: number } | (() => Iterable<Buffer>);
+}
+
+export const toLatin1 = (text: string): string => Buffer.from(text).toString('latin1');
+export const fromLatin1 = (name: string): string => Buffer.from(name, 'latin1').toString();
+
+export function newDirectory(metadata: Partial<FileMetadata> = {}): FileNode {
+  const children = new Map<string, FileNode>();
+  return { mode: 0o755, uid: 0, gid: 0, mtime: 0, ...metadata, type: tarTypes.directory, children: () => children };
+}
+
+export interface Resolved {
+  readonly path: string;
+  /** Undefined if nothing is there. */
+  readonly node: FileNode | undefined;
+}
+
+/** Follows all symlinks as if `root` were `/`. @throws OperatingError `INSTRUCTION_FAILED` */
+export function resolve(root: FileNode, path: string): Resolved {
+  const pending = partsOf(path).reverse();
+  const trail: { readonly name: string; readonly node: FileNode | undefined }[] = [];
+  const current = (): FileNode | undefined => (trail.length === 0 ? root : trail.at(-1)?.node);
+  let followed = 0;
+  for (let name = pending.pop(); name !== undefined; name = pending.pop()) {
+    const node = current()?.children?.().get(name);
+    if (name === '..') trail.pop();
+    else if (node?.link === undefined) trail.push({ name, node });
+    else if ((followed += 1) > maxSymlinks) throw invalid(`too many levels of symbolic links in ${fromLatin1(path)}`);
+    else {
+      if (node.link.startsWith('/')) trail.length = 0;
+      pending.push(...partsOf(node.link).reverse());
+    }
+  }
+  return { path: trail.map(({ name }) => name).join('/'), node: current() };
+}
+
+/** Follows no symlink. */
+export function nodeAt(root: FileNode, path: string): FileNode | undefined {
+  return partsOf(path).reduce<FileNode | undefined>((node, name) => node?.children?.().get(name), root);
+}
+
+/** Puts a node at a path, in place of whatever is in its way. A directory gets no children but those of the one that it replaces. */
+export function put(root: FileNode, path: string, node: FileNode): void {
+  const parts = partsOf(path);
+  let siblings = root.children?.();
+  for (const [index, name] of parts.entries()) {
+    const old = siblings?.get(name);
+    const children = old?.children ?? newDirectory().children;
+    if (index === parts.length - 1) siblings?.set(name, node.children ? { ...node, children } : node);
+    else if (!old?.children) siblings?.set(name, { ...newDirectory(), children });
+    siblings = children?.();
+  }
+}
+
+/** Everything below a directory, sorted, parents first. @param skips leaves out an entry and all below it */
+export function* walk(
+  directory: FileNode,
+  skips: (path: string) => boolean = () => false,
+  prefix = '',
+): Generator<readonly [path: string, node: FileNode]> {
+  for (const [name, node] of [...(directory.children?.() ?? [])].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const path = posix.join(prefix, name);
+    if (skips(path)) continue;
+    yield [path, node];
+    yield* walk(node, skips, path);
+  }
+}
+
+/** A file's part of a cache key. As in Docker, its mtime does not count. */
+export function identityOf({ type, mode, uid, gid, link, records, device, content }: FileNode): unknown {
+  return [type, mode, uid, gid, link, records, device, content?.digest()];
+}

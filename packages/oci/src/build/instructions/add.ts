@@ -1,0 +1,60 @@
+/** Downloads and archives, which ADD has beyond COPY. */
+import { once } from 'node:events';
+import { join, posix } from 'node:path';
+import { markHandled, messageOf } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import { missingPackages, toolEnvironment } from '@flotilla/linux';
+import { firstBytes } from '../../layers/streams.ts';
+import { tarTypes } from '../../layers/tar.ts';
+import { invalid } from '../dockerfile/words.ts';
+import { type ListedEntry, applyListing, listArchive, readContent } from '../files/archives.ts';
+import { fileContent } from '../files/context.ts';
+import { type Content, type FileNode, newDirectory } from '../files/tree.ts';
+import { writeFile } from '../stage/cache.ts';
+import type { Build } from './scope.ts';
+
+export async function downloadFile(source: string, checksum: string | undefined, build: Build) {
+  if (!URL.canParse(source)) throw invalid(`invalid URL: ${source}`);
+  const url = new URL(source);
+  const path = join(build.cache.newScratch(), 'download');
+  const { digest, size } = await writeFile(path, build.download(url));
+  if (checksum !== undefined && checksum !== digest) throw invalid(`digest mismatch: the download has ${digest}`);
+  const metadata = { mode: 0o600, uid: 0, gid: 0, mtime: Math.floor(build.clock.wallMs() / 1000) };
+  const node: FileNode = { ...metadata, type: tarTypes.file, content: fileContent(Buffer.from(path), size) };
+  return { name: posix.basename(url.pathname) || '__unnamed__', node };
+}
+
+/** The formats that Node cannot decompress. */
+const decompressors = [
+  { magic: 'fd377a58', program: 'xz', from: 'xz-utils' },
+  { magic: '425a68', program: 'bzip2', from: 'bzip2' },
+];
+
+/** The tree of a tar archive, compressed or not. Undefined for any other file. */
+export async function openArchive(content: Content, { cache }: Build): Promise<FileNode | undefined> {
+  let archive = join(cache.newScratch(), 'archive');
+  await writeFile(archive, readContent(content));
+  const decompressor = decompressors.find(({ magic }) => firstBytes(archive).startsWith(magic));
+  if (decompressor) archive = await decompress(archive, decompressor);
+  const entries: ListedEntry[] = [];
+  try {
+    for await (const entry of listArchive(archive)) entries.push(entry);
+  } catch (error) {
+    if (entries.length > 0) throw invalid(`the archive is damaged: ${messageOf(error)}`, error);
+  }
+  if (entries.length === 0) return undefined;
+  const root = newDirectory();
+  applyListing(root, { archive, entries });
+  return root;
+}
+
+async function decompress(file: string, { program, from }: (typeof decompressors)[number]): Promise<string> {
+  if (missingPackages({ [program]: from }).includes(from)) throw invalid(`install the package ${from} to unpack this`);
+  const child = spawn(program, ['-dc', file], { env: toolEnvironment(), stdio: ['ignore', 'pipe', 'ignore'] });
+  const closed = once(child, 'close');
+  markHandled(closed);
+  await writeFile(`${file}.tar`, child.stdout);
+  await closed;
+  if (child.exitCode !== 0) throw invalid(`the archive is damaged: ${program} cannot decompress it`);
+  return `${file}.tar`;
+}

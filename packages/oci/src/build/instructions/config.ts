@@ -1,0 +1,142 @@
+/** The instructions that change only the image's config or the variables. */
+import { durationMs } from '@flotilla/base';
+import { parseSignal } from '@flotilla/linux';
+import { type Instruction, parseInstructions, parseJsonForm, withHeredocs } from '../dockerfile/parser.ts';
+import { invalid, splitWords } from '../dockerfile/words.ts';
+import { type RunConfig, environmentOf, splitAssignment } from '../stage/stage.ts';
+import { type Scope, parseCount } from './scope.ts';
+
+/** Keyword → a function that returns the changed fields of the config. */
+export const configInstructions: Readonly<Record<string, (scope: Scope) => RunConfig>> = {
+  ARG({ stage, instruction, build, expand }) {
+    const args = new Map(stage.args);
+    for (const [name, byDefault] of declaredArgs(instruction, expand)) {
+      const value = build.argValue(name, byDefault);
+      if (value !== undefined) args.set(name, value);
+    }
+    stage.args = args;
+    return {};
+  },
+  CMD({ stage, instruction }) {
+    stage.hasOwnCommand = true;
+    return { Cmd: commandOf(instruction.text, stage.config) };
+  },
+  ENTRYPOINT: ({ stage, instruction }) => ({
+    Entrypoint: commandOf(instruction.text, stage.config),
+    ...(!stage.hasOwnCommand && { Cmd: undefined }),
+  }),
+  ENV(scope) {
+    const variables = new Map([...environmentOf(scope.stage.config), ...pairsOf(scope)]);
+    return { Env: [...variables].map(([name, value]) => `${name}=${value}`) };
+  },
+  EXPOSE({ stage, instruction, expand }) {
+    const ports = expand(instruction.text).split(/\s+/).filter(Boolean).flatMap(parsePorts);
+    return { ExposedPorts: { ...stage.config.ExposedPorts, ...setOf(ports) } };
+  },
+  HEALTHCHECK: (scope) => ({ Healthcheck: healthcheckOf(scope) }),
+  LABEL: (scope) => ({ Labels: { ...scope.stage.config.Labels, ...Object.fromEntries(pairsOf(scope)) } }),
+  MAINTAINER({ stage, instruction }) {
+    stage.author = instruction.text;
+    return {};
+  },
+  ONBUILD({ stage, instruction }) {
+    const trigger = withHeredocs(instruction);
+    parseTrigger(trigger, instruction.location);
+    return { OnBuild: [...(stage.config.OnBuild ?? []), trigger] };
+  },
+  SHELL({ instruction }) {
+    const words = parseJsonForm(instruction.text);
+    if (!words?.length) throw invalid('SHELL needs the JSON form, as in SHELL ["/bin/bash", "-c"]');
+    return { Shell: words };
+  },
+  STOPSIGNAL({ instruction, expand }) {
+    const signal = expand(instruction.text);
+    if (parseSignal(signal) === 'SIGTERM' && !/^(?:SIG)?TERM$/.test(signal)) throw invalid(`invalid signal: ${signal}`);
+    return { StopSignal: signal };
+  },
+  USER({ instruction, expand }) {
+    if (wordsOf(instruction).length > 1) throw invalid('USER takes one argument');
+    return { User: expand(instruction.text) };
+  },
+  VOLUME({ stage, instruction, expand }) {
+    const paths = wordsOf(instruction).map(expand);
+    if (paths.includes('')) throw invalid('VOLUME needs a path');
+    return { Volumes: { ...stage.config.Volumes, ...setOf(paths) } };
+  },
+};
+
+/** The unexpanded words of either form. */
+export function wordsOf({ text, escape }: Instruction): readonly string[] {
+  return parseJsonForm(text) ?? splitWords(text, escape);
+}
+
+export function commandOf(text: string, config: RunConfig): readonly string[] {
+  return parseJsonForm(text) ?? [...shellOf(config), text];
+}
+
+export function shellOf({ Shell = ['/bin/sh', '-c'] }: RunConfig): readonly string[] {
+  return Shell;
+}
+
+/** The names of an ARG instruction, with their defaults. */
+export function declaredArgs(instruction: Instruction, expand: Scope['expand']) {
+  return wordsOf(instruction)
+    .map(splitAssignment)
+    .map(([name, value]) => [name, value === undefined ? undefined : expand(value)] as const);
+}
+
+/** Parses the instruction that follows ONBUILD. */
+export function parseTrigger(text: string, location: string): readonly Instruction[] {
+  const instructions = [...parseInstructions(text, () => location)];
+  const forbidden = instructions.find(({ keyword }) => ['FROM', 'MAINTAINER', 'ONBUILD'].includes(keyword));
+  if (forbidden) throw invalid(`${forbidden.keyword} is not allowed as an ONBUILD trigger`);
+  return instructions;
+}
+
+/** `A=1 B=2`, or the older `A some text`. */
+function pairsOf({ instruction, expand }: Scope): readonly (readonly [string, string])[] {
+  const { text, keyword, escape } = instruction;
+  const [first = '', ...rest] = splitWords(text, escape);
+  if (!first.includes('=') && rest.length > 0) return [[expand(first), expand(text.slice(first.length).trim())]];
+  return [first, ...rest].map(splitAssignment).map(([name, value]) => {
+    if (value === undefined || name === '') throw invalid(`${keyword} needs NAME=VALUE, not "${name}"`);
+    return [expand(name), expand(value)];
+  });
+}
+
+function parsePorts(text: string): readonly string[] {
+  const [, first, last = first, protocol = 'tcp'] = /^(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i.exec(text) ?? [];
+  if (!(Number(first) <= Number(last) && Number(last) < 65_536)) throw invalid(`invalid port: ${text}`);
+  const length = Number(last) - Number(first) + 1;
+  return Array.from({ length }, (_, offset) => `${Number(first) + offset}/${protocol.toLowerCase()}`);
+}
+
+function setOf(keys: readonly string[]): Record<string, object> {
+  return Object.fromEntries(keys.map((key) => [key, {}]));
+}
+
+const healthDurations = {
+  interval: 'Interval',
+  timeout: 'Timeout',
+  'start-period': 'StartPeriod',
+  'start-interval': 'StartInterval',
+};
+
+function healthcheckOf({ instruction: { text }, flags }: Scope): object {
+  if (/^none$/i.test(text)) return { Test: ['NONE'] };
+  const command = /^cmd\s+(.+)$/is.exec(text)?.[1];
+  if (command === undefined) throw invalid('write HEALTHCHECK CMD COMMAND, or HEALTHCHECK NONE');
+  const words = parseJsonForm(command);
+  const durations = Object.entries(healthDurations).flatMap(([flag, field]) =>
+    flags(flag).map((value) => {
+      const ms = durationMs(value);
+      if (ms === undefined || ms < 0) throw invalid(`--${flag} must be a duration such as 30s, not "${value}"`);
+      return [field, Math.round(ms * 1e6)] as const;
+    }),
+  );
+  const retries = flags('retries').map((value) => ['Retries', parseCount('--retries', value)] as const);
+  return {
+    Test: words ? ['CMD', ...words] : ['CMD-SHELL', command],
+    ...Object.fromEntries([...durations, ...retries]),
+  };
+}

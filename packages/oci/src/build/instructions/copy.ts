@@ -1,0 +1,208 @@
+/** COPY, ADD and WORKDIR. They write their layers from trees (`files/tree.ts`), and need no sandbox. */
+import { posix } from 'node:path';
+import { resolveUser } from '../../format/image-user.ts';
+import { digestOf } from '../../format/manifest.ts';
+import { partsOf, whiteout } from '../../layers/entries.ts';
+import { tarTypes } from '../../layers/tar.ts';
+import type { Heredoc } from '../dockerfile/parser.ts';
+import { expandWord, invalid } from '../dockerfile/words.ts';
+import { writeEntries } from '../files/archives.ts';
+import { glob, hasWildcards, parseIgnoreRules } from '../files/patterns.ts';
+import {
+  type FileNode,
+  fromLatin1,
+  identityOf,
+  newDirectory,
+  nodeAt,
+  put,
+  resolve,
+  toLatin1,
+  walk,
+} from '../files/tree.ts';
+import { accountsOf, filesOf, variablesOf } from '../stage/stage.ts';
+import { downloadFile, openArchive } from './add.ts';
+import { wordsOf } from './config.ts';
+import { type LayerStep, type Scope, parseBoolean, parseMode } from './scope.ts';
+
+interface Source {
+  /** Its path below a destination that is a directory. Empty for the content of a directory. */
+  readonly name: string;
+  readonly node: FileNode;
+  /** Whether it is unpacked if it is a tar archive. */
+  readonly unpacks: boolean;
+}
+
+export async function planCopy(scope: Scope): Promise<LayerStep> {
+  const { instruction, stage, flags, expand } = scope;
+  // A marker may have spaces, which the words must not be split at.
+  const text = instruction.heredocs.reduce((rest, { marker }) => rest.replace(marker, '<<'), instruction.text);
+  const words = wordsOf({ ...instruction, text });
+  if (words.length < 2 || words.at(-1) === '<<')
+    throw invalid(`${instruction.keyword} needs a source and a destination`);
+  const written = expand(words.at(-1) ?? '');
+  const destination = posix.resolve('/', stage.config.WorkingDir ?? '', written);
+  const [chown, mode] = [flags('chown')[0], flags('chmod').map((value) => parseMode('--chmod', value))[0]];
+  // `--link` only lets BuildKit reuse more of its cache.
+  booleanFlag(scope, 'link');
+  const heredocs = [...instruction.heredocs];
+  const sources: Source[] = [];
+  for (const word of words.slice(0, -1)) {
+    const heredoc = word === '<<' ? heredocs.shift() : undefined;
+    sources.push(...(heredoc ? [heredocSource(heredoc, scope)] : await findSources(expand(word), scope)));
+  }
+  const isDirectory = /(?:^|\/)\.{0,2}$/.test(written) || booleanFlag(scope, 'parents') === true;
+  const { ignores } = parseIgnoreRules(flags('exclude'));
+
+  function* inputs(): Generator<unknown> {
+    yield ['COPY', destination, isDirectory, chown, mode, flags('exclude')];
+    for (const { name, node, unpacks } of sources) {
+      yield [name, unpacks, identityOf(node)];
+      for (const [path, below] of walk(node, ignores)) yield [path, identityOf(below)];
+    }
+  }
+
+  async function* make(): AsyncGenerator<Buffer> {
+    const layer = await openLayer(scope, chown);
+    const target = toLatin1(destination);
+    const isInto = isDirectory || resolve(layer.root, target).node?.children !== undefined;
+    if (!isInto && sources.filter(({ node }) => !node.children).length > 1)
+      throw invalid('with more than one source, the destination must be a directory and end with a /');
+    const adapt = (node: FileNode): FileNode => ({
+      ...node,
+      ...(chown !== undefined && layer.owner),
+      ...(mode !== undefined && node.link === undefined && { mode }),
+    });
+    for (const { name, node, unpacks } of sources) {
+      if (!node.children && ignores(name)) continue;
+      const archive = unpacks && node.content ? await openArchive(node.content, scope.build) : undefined;
+      if (!archive && !node.children) {
+        layer.place(isInto ? posix.join(target, name) : target, adapt(node));
+        continue;
+      }
+      const directory = archive ? target : posix.join(target, name);
+      if (archive || name === '') layer.makeDirectory(directory);
+      else layer.place(directory, adapt(node));
+      for (const [path, below] of walk(archive ?? node, ignores))
+        layer.place(posix.join(directory, path), adapt(below));
+    }
+    yield* layer.write();
+  }
+
+  return { inputs: inputs(), make };
+}
+
+/** Creates the directory if it is missing. */
+export function planWorkdir(scope: Scope): LayerStep {
+  const { stage, instruction, expand } = scope;
+  const path = posix.resolve('/', stage.config.WorkingDir ?? '', expand(instruction.text));
+  stage.config = { ...stage.config, WorkingDir: path };
+  const { User: user } = stage.config;
+  return {
+    inputs: [['WORKDIR', path, user]],
+    async *make() {
+      if (resolve(await filesOf(stage, scope.build.cache), toLatin1(path)).node?.children) return;
+      const layer = await openLayer(scope, user);
+      layer.makeDirectory(toLatin1(path));
+      yield* layer.write();
+    },
+  };
+}
+
+function booleanFlag({ flags }: Scope, name: string): boolean | undefined {
+  return flags(name).map((value) => parseBoolean(`--${name}`, value))[0];
+}
+
+function heredocSource({ name, content: text, expands }: Heredoc, { stage, build }: Scope): Source {
+  const expansion = { variables: variablesOf(stage), escape: '\\', isHeredoc: true };
+  const bytes = Buffer.from(expands ? expandWord(text, expansion) : text);
+  const content = { size: bytes.length, digest: () => digestOf(bytes), source: () => [bytes] };
+  const mtime = Math.floor(build.clock.wallMs() / 1000);
+  const node = { type: tarTypes.file, mode: 0o644, uid: 0, gid: 0, mtime, content };
+  return { name: toLatin1(name), node, unpacks: false };
+}
+
+async function findSources(pattern: string, scope: Scope): Promise<readonly Source[]> {
+  const { instruction, build, flags } = scope;
+  const isAdd = instruction.keyword === 'ADD';
+  const [unpacks, [checksum], [from]] = [booleanFlag(scope, 'unpack'), flags('checksum'), flags('from')];
+  if (/^(?:git@|(?:git|ssh):\/\/|https?:\/\/.*\.git(?:#.*)?$)/.test(pattern))
+    throw invalid('Git repositories are not supported as sources: use RUN git clone');
+  if (/^https?:\/\//.test(pattern)) {
+    if (!isAdd) throw invalid('the source of COPY cannot be a URL: use ADD');
+    return [{ ...(await downloadFile(pattern, checksum, build)), unpacks: unpacks ?? false }];
+  }
+  if (checksum !== undefined) throw invalid('--checksum needs a URL as the source');
+  const root = await sourceTree(from, scope);
+  const paths = glob(root, pattern);
+  if (paths.length === 0 && !hasWildcards(pattern)) throw notFound(pattern, from);
+  // With `--parents`, the part of a path before `/./` is dropped.
+  const dropped = partsOf(pattern.slice(0, Math.max(0, pattern.indexOf('/./')))).length;
+  return paths.flatMap((path) => {
+    const { node } = resolve(root, path);
+    const ownName = node?.children ? '' : posix.basename(path);
+    const name = booleanFlag(scope, 'parents') === true ? partsOf(path).slice(dropped).join('/') : ownName;
+    return node ? [{ name, node, unpacks: unpacks ?? isAdd }] : [];
+  });
+}
+
+/** The files of a stage or an image. Default: the build context. */
+export async function sourceTree(from: string | undefined, { build, stageNamed }: Scope): Promise<FileNode> {
+  return from === undefined ? build.context : filesOf(await stageNamed(from), build.cache);
+}
+
+export function notFound(path: string, from: string | undefined): Error {
+  const where = from ?? 'the build context, or excluded by .dockerignore';
+  return invalid(`"${path}" not found in ${where}`);
+}
+
+/** Collects a layer's entries. They go into the stage's tree at once, so that later ones are resolved through earlier ones. */
+async function openLayer({ stage, build }: Scope, chown: string | undefined) {
+  const root = await filesOf(stage, build.cache);
+  const owner = await ownerOf(chown ?? '', root);
+  const mtime = Math.floor(build.clock.wallMs() / 1000);
+  const secrets = new Map([...build.secrets].map(([id, bytes]) => [digestOf(bytes), id]));
+  const entries = new Map<string, FileNode>();
+
+  const add = (path: string, node: FileNode): void => {
+    if (posix.basename(path).startsWith(whiteout))
+      throw invalid(`/${fromLatin1(path)}: in an image, a name cannot begin with ${whiteout}`);
+    const secret = node.content?.size ? secrets.get(node.content.digest()) : undefined;
+    if (secret !== undefined)
+      throw invalid(`/${fromLatin1(path)} would hold the secret "${secret}": add its file to .dockerignore`);
+    put(root, path, node);
+    entries.set(path, node);
+  };
+
+  /** Returns the resolved path. The directories on the way are entries too, as in Docker's layers. */
+  const makeDirectory = (given: string): string => {
+    const { path: resolved } = resolve(root, given);
+    if (entries.get(resolved)?.children) return resolved;
+    let path = '';
+    for (const name of partsOf(resolved)) {
+      path = posix.join(path, name);
+      const node = nodeAt(root, path) ?? newDirectory({ ...owner, mtime });
+      if (!node.children) throw invalid(`/${fromLatin1(path)} is not a directory`);
+      add(path, node);
+    }
+    return resolved;
+  };
+
+  const place = (given: string, node: FileNode): void => {
+    const path = posix.join(makeDirectory(posix.dirname(given)), posix.basename(given));
+    const old = nodeAt(root, path);
+    if (old?.children && !node.children) throw invalid(`cannot replace the directory /${fromLatin1(path)} with a file`);
+    // A symlink to a directory stays, such as /lib.
+    if (node.children && old && !old.children) makeDirectory(path);
+    else add(path, node);
+  };
+
+  return { root, owner, makeDirectory, place, write: () => (entries.size > 0 ? writeEntries(entries) : []) };
+}
+
+/** As in BuildKit, a uid without a group is the gid too. */
+async function ownerOf(user: string, root: FileNode): Promise<{ readonly uid: number; readonly gid: number }> {
+  const [numbers, uid = '0', gid = uid] = /^(?:(\d+)(?::(\d+))?)?$/.exec(user) ?? [];
+  if (numbers !== undefined) return { uid: Number(uid), gid: Number(gid) };
+  const found = resolveUser({ image: user, uid: undefined, gid: undefined }, await accountsOf(root));
+  return { uid: found.uid, gid: found.gid };
+}

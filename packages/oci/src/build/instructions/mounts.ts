@@ -1,0 +1,150 @@
+/** The mounts of `RUN --mount`. */
+import { existsSync, mkdirSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { type EndStep, codeOf, sleep } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { type UserNamespace, lockDirectory, toolEnvironment } from '@flotilla/linux';
+import { untar } from '../../layers/unpacking.ts';
+import { invalid } from '../dockerfile/words.ts';
+import { writeEntries } from '../files/archives.ts';
+import { identityOf, resolve, toLatin1, walk } from '../files/tree.ts';
+import { keyOf } from '../stage/cache.ts';
+import { splitAssignment } from '../stage/stage.ts';
+import { notFound, sourceTree } from './copy.ts';
+import { type Build, type Scope, parseBoolean, parseCount, parseMode } from './scope.ts';
+import type { StepMount } from './step-runner.ts';
+
+export interface PlannedMount {
+  /** The mount's part of the cache key, beside the flag's text. A secret is never part of it. */
+  readonly input?: string;
+  readonly environment?: readonly (readonly [string, string])[];
+  /** A directory that the step must have to itself. */
+  readonly lock?: string | undefined;
+  open(users: UserNamespace): Promise<readonly StepMount[]> | readonly StepMount[];
+}
+
+type Options = ReadonlyMap<string, string>;
+
+interface MountType {
+  readonly options: readonly string[];
+  plan(options: Options, scope: Scope): Promise<PlannedMount> | PlannedMount;
+}
+
+const mountTypes: ReadonlyMap<string, MountType> = new Map([
+  ['bind', { options: ['from', 'source', 'ro', 'rw'], plan: planBind }],
+  ['cache', { options: ['id', 'sharing', 'mode', 'uid', 'gid', 'ro', 'rw'], plan: planCache }],
+  ['secret', { options: ['id', 'source', 'env', 'required', 'mode', 'uid', 'gid'], plan: planSecret }],
+  ['tmpfs', { options: ['size'], plan: planTmpfs }],
+]);
+
+const aliases = new Map(
+  Object.entries({ dst: 'target', destination: 'target', src: 'source', readonly: 'ro', readwrite: 'rw' }),
+);
+const lockPollMs = 100;
+
+/** @param text e.g. `type=cache,target=/root/.npm` */
+export async function planMount(text: string, scope: Scope): Promise<PlannedMount> {
+  const fields = text.split(',').map(splitAssignment);
+  const options = new Map(fields.map(([key, value = 'true']) => [aliases.get(key) ?? key, value]));
+  const name = options.get('type') ?? 'bind';
+  const type = mountTypes.get(name);
+  if (!type) throw invalid(`--mount=type=${name} is not supported`);
+  const unknown = [...options.keys()].find((key) => !['type', 'target', ...type.options].includes(key));
+  if (unknown !== undefined) throw invalid(`the option "${unknown}" of --mount=type=${name} is not supported`);
+  return type.plan(options, scope);
+}
+
+function targetOf(options: Options, { stage }: Scope): string {
+  const given = options.get('target') ?? '';
+  const target = posix.resolve('/', stage.config.WorkingDir ?? '', given);
+  if (given === '' || target === '/') throw invalid('--mount needs a target other than /');
+  return target;
+}
+
+function readOnlyOf(options: Options): boolean | undefined {
+  const [ro, rw] = [options.get('ro'), options.get('rw')];
+  if (rw !== undefined) return !parseBoolean('rw', rw);
+  return ro === undefined ? undefined : parseBoolean('ro', ro);
+}
+
+function permissionsOf(options: Options, defaultMode: string) {
+  const id = (name: string): number => parseCount(name, options.get(name) ?? '0');
+  return { mode: parseMode('mode', options.get('mode') ?? defaultMode), uid: id('uid'), gid: id('gid') };
+}
+
+/** The step gets a copy, which has neither ignored files nor anything outside the source. What it writes there is dropped. */
+async function planBind(options: Options, scope: Scope): Promise<PlannedMount> {
+  const [target, isReadOnly] = [targetOf(options, scope), readOnlyOf(options) ?? true];
+  const [from, source = '/'] = [options.get('from'), options.get('source')];
+  const { node } = resolve(await sourceTree(from, scope), toLatin1(source));
+  if (!node) throw notFound(source, from);
+  const entries = [['source', node] as const, ...walk(node, undefined, 'source')].filter(([, one]) => !one.device);
+  return {
+    input: keyOf(entries.map(([path, one]) => [path, identityOf(one)])),
+    async open(users) {
+      const directory = scope.build.cache.newScratch();
+      const { failure } = await untar(writeEntries(entries), { target: directory, users });
+      if (failure !== undefined) throw invalid(`failed to copy ${source}: ${failure}`);
+      return [{ type: 'bind', source: join(directory, 'source'), target, isReadOnly }];
+    },
+  };
+}
+
+function planCache(options: Options, scope: Scope): PlannedMount {
+  const [target, isReadOnly] = [targetOf(options, scope), readOnlyOf(options) ?? false];
+  const { mode, uid, gid } = permissionsOf(options, '755');
+  const sharing = options.get('sharing') ?? 'shared';
+  if (!['shared', 'private', 'locked'].includes(sharing)) throw invalid('sharing must be shared, private or locked');
+  const directory = scope.build.cache.mountDirectory([options.get('id') ?? target, mode, uid, gid]);
+  return {
+    lock: sharing === 'shared' ? undefined : directory,
+    async open(users) {
+      const source = join(directory, users.id);
+      if (!existsSync(source)) {
+        mkdirSync(directory, { recursive: true, mode: 0o700 });
+        const owner = users.hasOtherUsers ? [`--owner=+${uid}`, `--group=+${gid}`] : [];
+        const argv = users.command(['install', '--directory', `--mode=${mode.toString(8)}`, ...owner, source]);
+        const { code, stderr } = await runProgram(argv, { env: toolEnvironment() });
+        if (code !== 0) throw invalid(`failed to create the cache for ${target}: ${stderr.trim()}`);
+      }
+      return [{ type: 'bind', source, target, isReadOnly }];
+    },
+  };
+}
+
+function planSecret(options: Options, scope: Scope): PlannedMount {
+  const id = options.get('id') ?? options.get('source') ?? posix.basename(options.get('target') ?? '');
+  if (id === '') throw invalid('--mount=type=secret needs an id');
+  const permissions = permissionsOf(options, '400');
+  const bytes = scope.build.secrets.get(id);
+  if (!bytes && parseBoolean('required', options.get('required') ?? 'false'))
+    throw invalid(`secret ${id}: not found; give it with --secret id=${id},src=FILE`);
+  if (!bytes) return { input: 'absent', open: () => [] };
+  const variable = options.get('env');
+  const target = options.has('target') ? targetOf(options, scope) : `/run/secrets/${posix.basename(id)}`;
+  return {
+    environment: variable === undefined ? [] : [[variable, Buffer.from(bytes).toString()]],
+    open: () =>
+      variable === undefined || options.has('target') ? [{ type: 'file', target, bytes, ...permissions }] : [],
+  };
+}
+
+function planTmpfs(options: Options, scope: Scope): PlannedMount {
+  const [target, given] = [targetOf(options, scope), options.get('size')];
+  const size = given === undefined ? undefined : /^(\d+[kmg]?)i?b?$/i.exec(given)?.[1];
+  if (given !== undefined && size === undefined) throw invalid(`size must be a size such as 64m, not "${given}"`);
+  return { open: () => [{ type: 'tmpfs', target, size }] };
+}
+
+/** Waits until no other build uses the directory. */
+export async function lockMount(directory: string, { clock, signal }: Build): Promise<EndStep> {
+  for (;;) {
+    try {
+      return lockDirectory(directory).release;
+    } catch (error) {
+      if (codeOf(error) !== 'DATA_DIR_IN_USE') throw error;
+    }
+    await sleep(clock, lockPollMs, signal);
+    signal.throwIfAborted();
+  }
+}

@@ -1,0 +1,104 @@
+/** RUN: executes a command in the sandbox, on an overlay of the stage's layers, and makes a layer of what it has changed. */
+import { type EndStep, endAll } from '@flotilla/base';
+import { newUserNamespaceArgs, removeTree } from '@flotilla/linux';
+import { resolveUser } from '../../format/image-user.ts';
+import { readImageFile } from '../../layers/image-files.ts';
+import { withHeredocs } from '../dockerfile/parser.ts';
+import { invalid } from '../dockerfile/words.ts';
+import { readChanges } from '../files/changes.ts';
+import { resolve, toLatin1 } from '../files/tree.ts';
+import { describeStage, filesOf, variablesOf } from '../stage/stage.ts';
+import { commandOf, shellOf } from './config.ts';
+import { type PlannedMount, lockMount, planMount } from './mounts.ts';
+import type { LayerStep, Scope } from './scope.ts';
+import { type StepMount, runnerMountPoints } from './step-runner.ts';
+
+/** As in Docker, these need no ARG, and reach neither the cache nor the image. */
+export function isProxyArg(name: string): boolean {
+  return /^(?:https?|ftp|all|no)_proxy$/i.test(name);
+}
+
+interface Command {
+  readonly argv: readonly string[];
+  readonly mounts: readonly PlannedMount[];
+  readonly hasNetwork: boolean;
+}
+
+export async function planRun(scope: Scope): Promise<LayerStep> {
+  const { stage, instruction, build, flags } = scope;
+  const [network = 'default'] = flags('network');
+  if (network !== 'default' && network !== 'none') throw invalid(`--network=${network} is not supported`);
+  const { argv, script } = parseCommand(scope);
+  const mounts: PlannedMount[] = script ? [{ open: () => [script] }] : [];
+  for (const text of flags('mount')) mounts.push(await planMount(text, scope));
+  const hasNetwork = network === 'default' && build.network === 'default';
+  const { User: user, WorkingDir: directory } = stage.config;
+  return {
+    inputs: [
+      ['RUN', argv, withHeredocs(instruction), [...variablesOf(stage)], user, directory, hasNetwork],
+      [flags('mount'), mounts.map(({ input }) => input)],
+      // A layer that was made with one id has other owners.
+      process.platform === 'linux' && newUserNamespaceArgs(),
+    ],
+    async *make(log) {
+      const scratch = build.cache.newScratch();
+      yield* await execute({ argv, mounts, hasNetwork }, scope, { directory: scratch, log });
+      await removeTree(scratch);
+    },
+  };
+}
+
+/** A here-document that is the whole command is a script: for the shell, or for the program on its first line. */
+function parseCommand({ instruction, stage }: Scope): {
+  readonly argv: readonly string[];
+  readonly script?: StepMount;
+} {
+  const [heredoc] = instruction.heredocs;
+  if (heredoc?.marker !== instruction.text) return { argv: commandOf(withHeredocs(instruction), stage.config) };
+  if (!heredoc.content.startsWith('#!')) return { argv: [...shellOf(stage.config), heredoc.content] };
+  const target = `/dev/pipes/${heredoc.name}`;
+  const bytes = Buffer.from(heredoc.content);
+  return { argv: [target], script: { type: 'file', target, bytes, mode: 0o755, uid: 0, gid: 0 } };
+}
+
+/** Returns the layer. */
+async function execute(
+  { argv, mounts: planned, hasNetwork }: Command,
+  { stage, build }: Scope,
+  place: { readonly directory: string; readonly log: (line: string) => void },
+): Promise<AsyncIterable<Buffer>> {
+  const { cache, signal } = build;
+  if (argv.length === 0) throw invalid('RUN needs a command');
+  const { runner, unpacker } = await build.sandbox();
+  const { users } = runner;
+  const { image } = describeStage(stage, build.platform);
+  cache.hold({ layers: image.chains });
+  const [{ layers, canOverlay }, lower] = await Promise.all([unpacker.unpack(image), filesOf(stage, cache)]);
+  if (!canOverlay) throw invalid('RUN needs overlayfs, which the file system of the image store does not support');
+  const accounts = { passwd: readImageFile(layers, '/etc/passwd'), group: readImageFile(layers, '/etc/group') };
+  const user = resolveUser({ image: image.config.user, uid: undefined, gid: undefined }, accounts);
+  const environment = new Map([
+    ['HOME', user.home],
+    ...[...build.givenArgs].filter(([name]) => isProxyArg(name)),
+    ...variablesOf(stage),
+    ...planned.flatMap((mount) => mount.environment ?? []),
+  ]);
+  const unlocks: EndStep[] = [];
+  try {
+    // All builds lock in the same order.
+    const locks = new Set(planned.flatMap(({ lock }) => lock ?? []).sort());
+    for (const lock of locks) unlocks.push(await lockMount(lock, build));
+    const mounts: StepMount[] = [];
+    for (const mount of planned) mounts.push(...(await mount.open(users)));
+    mounts.sort((a, b) => a.target.length - b.target.length);
+    const workingDirectory = image.config.workingDirectory || '/';
+    const step = { ...place, layers, argv, environment, user, workingDirectory, mounts, hasNetwork, signal };
+    const { exitCode, upper } = await runner.run(step);
+    if (exitCode !== 0) throw invalid(`the command did not complete successfully: exit code ${exitCode}`);
+    const targets = [...runnerMountPoints, ...mounts.map(({ target }) => target)];
+    const mountPoints = targets.map((target) => resolve(lower, toLatin1(target)).path);
+    return readChanges(upper, { lower, mountPoints, users, owner: user });
+  } finally {
+    await endAll(unlocks);
+  }
+}

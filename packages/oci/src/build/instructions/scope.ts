@@ -1,0 +1,63 @@
+/** The scope of an instruction, and parsers for the values of its flags. */
+import type { Clock } from '@flotilla/base';
+import type { Platform } from '../../format/manifest.ts';
+import type { Unpacker } from '../../layers/unpacking.ts';
+import type { Instruction } from '../dockerfile/parser.ts';
+import { invalid } from '../dockerfile/words.ts';
+import type { FileNode } from '../files/tree.ts';
+import type { BuildCache } from '../stage/cache.ts';
+import type { Stage } from '../stage/stage.ts';
+import type { StepRunner } from './step-runner.ts';
+
+/** The same for all instructions of a build. */
+export interface Build {
+  readonly cache: BuildCache;
+  readonly context: FileNode;
+  readonly platform: Platform;
+  readonly secrets: ReadonlyMap<string, Uint8Array>;
+  /** The arguments that were given for the build. */
+  readonly givenArgs: ReadonlyMap<string, string>;
+  readonly network: 'default' | 'none';
+  /** The value for an ARG: the given one, or else its default, or else that of the global ARG. */
+  argValue(name: string, byDefault: string | undefined): string | undefined;
+  /** Opens the sandbox when it is first needed. */
+  sandbox(): Promise<{ readonly runner: StepRunner; readonly unpacker: Unpacker }>;
+  download(url: URL): AsyncIterable<Buffer>;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+export interface Scope {
+  readonly build: Build;
+  readonly stage: Stage;
+  readonly instruction: Instruction;
+  /** Expands a word with the variables as they were before the instruction. */
+  expand(word: string): string;
+  /** The expanded values of a flag. */
+  flags(name: string): readonly string[];
+  /** Builds the stage of that name or number, or else finds the image. */
+  stageNamed(name: string): Promise<Stage>;
+}
+
+/** The work of an instruction that changes files. It is skipped if the cache has the result. */
+export interface LayerStep {
+  /** All that the result depends on, except the layers below. */
+  readonly inputs: Iterable<unknown>;
+  /** Yields the layer, or nothing if no file has changed. */
+  make(log: (line: string) => void): AsyncIterable<Buffer>;
+}
+
+export function parseBoolean(name: string, text: string): boolean {
+  if (!/^(?:true|false)$/i.test(text)) throw invalid(`${name} must be true or false, not "${text}"`);
+  return text.toLowerCase() === 'true';
+}
+
+export function parseMode(name: string, text: string): number {
+  if (!/^0?[0-7]{1,4}$/.test(text)) throw invalid(`${name} must be an octal mode such as 755, not "${text}"`);
+  return Number.parseInt(text, 8);
+}
+
+export function parseCount(name: string, text: string): number {
+  if (!/^\d{1,10}$/.test(text)) throw invalid(`${name} must be a number, not "${text}"`);
+  return Number(text);
+}

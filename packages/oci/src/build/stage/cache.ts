@@ -1,0 +1,150 @@
+/**
+ * The build cache, in the directory `build` of the image store:
+ *
+ *     steps/<key>.json        the layer that a step made, by the hash of all its inputs
+ *     listings/<digest>.json  the entries of a layer
+ *     mounts/<hash>/          the directories of `RUN --mount=type=cache`
+ *     scratch-draft-…/        the temporary files of one build
+ *
+ * The layers are blobs of the store. The cache does not hold them: a step whose layer was collected runs again.
+ */
+import { createHash, randomUUID } from 'node:crypto';
+import { createWriteStream, mkdirSync, readdirSync, realpathSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { isRecord } from '@flotilla/base';
+import { identifyChild, readJson, removeTree } from '@flotilla/linux';
+import { type Descriptor, layerTypes } from '../../format/manifest.ts';
+import { commitDraft, draftPath, isLivingDraft, writeDurably } from '../../store/drafts.ts';
+import { spaceGuard } from '../../store/free-space.ts';
+import type { ImageStore } from '../../store/image-store.ts';
+import { type ListedEntry, type Listing, listArchive } from '../files/archives.ts';
+
+export interface Layer extends Pick<Descriptor, 'mediaType' | 'digest' | 'size'> {
+  readonly diffId: string;
+}
+
+export interface StepResult {
+  /** Absent if the step changed no file. */
+  readonly layer?: Layer | undefined;
+  /** RFC 3339. */
+  readonly created: string;
+}
+
+/** The cache as one build uses it. What it returns stays in the store until it is closed. */
+export interface BuildCache {
+  find(key: string): StepResult | undefined;
+  record(key: string, result: StepResult): Promise<void>;
+  /** Undefined if there are no chunks. */
+  writeLayer(chunks: AsyncIterable<Buffer>): Promise<Layer | undefined>;
+  listingOf(layer: Layer): Promise<Listing>;
+  hold(needs: { readonly blobs?: readonly string[]; readonly layers?: readonly string[] }): void;
+  mountDirectory(id: unknown): string;
+  /** Creates a directory that is removed with the build. */
+  newScratch(): string;
+  close(): Promise<void>;
+}
+
+/** Part of every key. Raise it when the same inputs give another layer or listing. */
+const formatVersion = 1;
+
+export function keyOf(inputs: Iterable<unknown>): string {
+  const hash = createHash('sha256').update(String(formatVersion));
+  for (const input of inputs) hash.update(`\n${JSON.stringify(input)}`);
+  return hash.digest('hex');
+}
+
+function directoryOf(store: ImageStore): string {
+  const directory = join(realpathSync(store.directory), 'build');
+  for (const name of ['steps', 'listings', 'mounts'])
+    mkdirSync(join(directory, name), { recursive: true, mode: 0o700 });
+  return directory;
+}
+
+export function openBuildCache(store: ImageStore): BuildCache {
+  const directory = directoryOf(store);
+  const scratch = draftPath(join(directory, 'scratch'));
+  const holder = { process: identifyChild(process.pid) };
+  const releases: (() => void)[] = [];
+  const hold: BuildCache['hold'] = ({ blobs = [], layers = [] }) =>
+    void releases.push(store.hold({ holder, blobs, layers }));
+  const stepPath = (key: string): string => join(directory, 'steps', `${key}.json`);
+  const newScratch = (): string => {
+    const path = join(scratch, randomUUID());
+    mkdirSync(path, { recursive: true, mode: 0o700 });
+    return path;
+  };
+  return {
+    hold,
+    newScratch,
+    find(key) {
+      const result = readJson(stepPath(key), isStepResult);
+      if (!result?.layer) return result;
+      hold({ blobs: [result.layer.digest] });
+      return store.hasBlob(result.layer) ? result : undefined;
+    },
+    record: (key, result) => writeDurably(stepPath(key), JSON.stringify(result)),
+    async writeLayer(chunks) {
+      const draft = join(newScratch(), 'layer');
+      const { digest, size } = await writeFile(draft, chunks);
+      if (size === 0) return undefined;
+      hold({ blobs: [digest] });
+      await commitDraft(draft, store.blobPath(digest));
+      // Compression would take longer than most steps. It is left to `push`.
+      return { mediaType: layerTypes.plain, digest, size, diffId: digest };
+    },
+    async listingOf({ digest }) {
+      const [archive, path] = [store.blobPath(digest), join(directory, 'listings', `${keyOf([digest])}.json`)];
+      const known = readJson(path, (value): value is ListedEntry[] => Array.isArray(value));
+      if (known) return { archive, entries: known };
+      const entries = [];
+      for await (const entry of listArchive(archive)) entries.push(entry);
+      await writeDurably(path, JSON.stringify(entries));
+      return { archive, entries };
+    },
+    mountDirectory: (id) => join(directory, 'mounts', keyOf([id])),
+    async close() {
+      for (const release of releases) release();
+      await removeTree(scratch);
+      await removeAbandoned(directory);
+    },
+  };
+}
+
+/** Writes a new file, unless that would fill the disk. */
+export async function writeFile(path: string, chunks: AsyncIterable<Buffer>) {
+  const [hash, beforeWrite] = [createHash('sha256'), spaceGuard(join(path, '..'))];
+  let size = 0;
+  async function* counted(): AsyncGenerator<Buffer> {
+    for await (const chunk of chunks) {
+      beforeWrite(chunk.length);
+      hash.update(chunk);
+      size += chunk.length;
+      yield chunk;
+    }
+  }
+  await pipeline(counted(), createWriteStream(path, { mode: 0o600, highWaterMark: 1 << 20 }));
+  return { digest: `sha256:${hash.digest('hex')}`, size };
+}
+
+/** Removes what killed builds have left. */
+async function removeAbandoned(directory: string): Promise<void> {
+  const drafts = readdirSync(directory).filter((name) => name.startsWith('scratch-'));
+  for (const name of drafts) if (!isLivingDraft(join(directory, name))) await removeTree(join(directory, name));
+}
+
+/** Empties the cache, and removes the layers that no image and no container needs. */
+export async function pruneBuildCache(store: ImageStore): Promise<void> {
+  const directory = directoryOf(store);
+  for (const name of ['steps', 'listings']) {
+    const files = readdirSync(join(directory, name)).filter((file) => file.endsWith('.json'));
+    for (const file of files) rmSync(join(directory, name, file), { force: true });
+  }
+  await removeTree(join(directory, 'mounts'));
+  await removeAbandoned(directory);
+  await store.sweep();
+}
+
+function isStepResult(value: unknown): value is StepResult {
+  return isRecord(value) && typeof value['created'] === 'string';
+}

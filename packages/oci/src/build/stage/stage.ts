@@ -1,0 +1,138 @@
+/** A stage of a build: an image that its instructions change, one after the other. */
+import { readFileSync } from 'node:fs';
+import { text } from 'node:stream/consumers';
+import { assert, isRecord } from '@flotilla/base';
+import { parseImageConfig } from '../../format/image-config.ts';
+import type { Accounts } from '../../format/image-user.ts';
+import {
+  type Platform,
+  configTypes,
+  digestOf,
+  manifestTypes,
+  parseDocument,
+  parseManifest,
+} from '../../format/manifest.ts';
+import { layerTypeOf } from '../../layers/streams.ts';
+import { type ImageStore, type StoredImage, storedImage } from '../../store/image-store.ts';
+import type { BuildCache, Layer } from './cache.ts';
+import { invalid } from '../dockerfile/words.ts';
+import { applyListing, readContent } from '../files/archives.ts';
+import { type FileNode, newDirectory, resolve } from '../files/tree.ts';
+
+/** The field `config` of an image's config, with Docker's extensions. Other fields pass through. */
+export interface RunConfig {
+  readonly User?: string;
+  readonly Env?: readonly string[];
+  readonly WorkingDir?: string;
+  readonly Entrypoint?: readonly string[] | undefined;
+  readonly Cmd?: readonly string[] | undefined;
+  readonly Shell?: readonly string[];
+  readonly Labels?: Readonly<Record<string, string>>;
+  readonly ExposedPorts?: Readonly<Record<string, object>>;
+  readonly Volumes?: Readonly<Record<string, object>>;
+  readonly StopSignal?: string;
+  readonly Healthcheck?: object;
+  readonly OnBuild?: readonly string[] | undefined;
+}
+
+export interface Stage {
+  layers: readonly Layer[];
+  config: RunConfig;
+  history: readonly unknown[];
+  author: string | undefined;
+  /** When its last layer was made, so that a build from the cache gives the same image. */
+  created: string | undefined;
+  /** The build arguments in scope that have a value. */
+  args: ReadonlyMap<string, string>;
+  /** False while CMD is the base image's, which an ENTRYPOINT discards. */
+  hasOwnCommand: boolean;
+  /** The files of the first `layerCount` layers. */
+  readonly files: { readonly root: FileNode; layerCount: number };
+}
+
+const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+
+/** @param base what the stage inherits. Default: nothing, as with `FROM scratch`. */
+export function newStage(base: Partial<Stage> = {}): Stage {
+  const { layers = [], config = {}, history = [], author, created, args = new Map() } = base;
+  const hasPath = environmentOf(config).has('PATH');
+  return {
+    layers,
+    config: hasPath ? config : { ...config, Env: [`PATH=${defaultPath}`, ...(config.Env ?? [])] },
+    history,
+    author,
+    created,
+    args,
+    hasOwnCommand: false,
+    files: { root: newDirectory(), layerCount: 0 },
+  };
+}
+
+/** @throws OperatingError `INSTRUCTION_FAILED` if the image is for another architecture */
+export function stageOfImage(store: ImageStore, { manifest, config: parsed }: StoredImage, platform: Platform): Stage {
+  const document = parseDocument(readFileSync(store.blobPath(manifest.config.digest)), 'config');
+  const { config, history, author, created, architecture } = document;
+  const runnable = [platform.architecture, ...(platform.architecture === 'amd64' ? ['386'] : [])];
+  if (typeof architecture === 'string' && architecture !== '' && !runnable.includes(architecture))
+    throw invalid(`the image is for ${architecture}, but this machine builds for ${platform.architecture}`);
+  const layers = manifest.layers.map(({ digest, size }, index) => {
+    return { mediaType: layerTypeOf(store.blobPath(digest)), digest, size, diffId: parsed.diffIds[index] ?? '' };
+  });
+  // Go writes null for what is not set.
+  const fields = Object.entries(isRecord(config) ? config : {}).filter(([, value]) => value !== null);
+  return newStage({
+    layers,
+    config: { ...Object.fromEntries(fields), Env: parsed.environment },
+    history: Array.isArray(history) && history.length > 0 ? history : layers.map(() => ({})),
+    author: typeof author === 'string' ? author : undefined,
+    created: typeof created === 'string' ? created : undefined,
+  });
+}
+
+export function environmentOf({ Env = [] }: RunConfig): Map<string, string> {
+  return new Map(Env.map(splitAssignment).map(([name, value = '']) => [name, value]));
+}
+
+/** Splits at the first `=`. */
+export function splitAssignment(text: string): readonly [name: string, value: string | undefined] {
+  const equals = text.indexOf('=');
+  return equals === -1 ? [text, undefined] : [text.slice(0, equals), text.slice(equals + 1)];
+}
+
+/** ENV overrides ARG. */
+export function variablesOf({ args, config }: Stage): Map<string, string> {
+  return new Map([...args, ...environmentOf(config)]);
+}
+
+export async function filesOf({ files, layers }: Stage, cache: BuildCache): Promise<FileNode> {
+  for (const layer of layers.slice(files.layerCount)) applyListing(files.root, await cache.listingOf(layer));
+  files.layerCount = layers.length;
+  return files.root;
+}
+
+const accountsMaxBytes = 16 << 20;
+
+export async function accountsOf(root: FileNode): Promise<Accounts> {
+  const read = async (path: string): Promise<string> => {
+    const content = resolve(root, path).node?.content;
+    return content && content.size <= accountsMaxBytes ? text(readContent(content)) : '';
+  };
+  return { passwd: await read('etc/passwd'), group: await read('etc/group') };
+}
+
+/** The documents of the image that a stage is now. */
+export function describeStage({ layers, config, history, author, created }: Stage, platform: Platform) {
+  const rootfs = { type: 'layers', diff_ids: layers.map(({ diffId }) => diffId) };
+  const configBytes = Buffer.from(JSON.stringify({ created, author, ...platform, config, rootfs, history }));
+  const manifest = {
+    schemaVersion: 2,
+    mediaType: manifestTypes[0],
+    config: { mediaType: configTypes[0], digest: digestOf(configBytes), size: configBytes.length },
+    layers: layers.map(({ mediaType, digest, size }) => ({ mediaType, digest, size })),
+  };
+  const manifestBytes = Buffer.from(JSON.stringify(manifest));
+  // The parser refuses what no node could run, such as too many layers.
+  const parsed = parseManifest(manifestBytes);
+  assert('config' in parsed, 'it is no index');
+  return { image: storedImage(parsed, parseImageConfig(configBytes)), configBytes, manifestBytes };
+}
