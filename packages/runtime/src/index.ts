@@ -4,6 +4,7 @@ export { ignoredFieldsOf, rejectedFieldsOf } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
 export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespaces/kept-namespaces.ts';
 export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';
+export { createStepRunner } from './sandbox/step-runner.ts';
 export { endStandaloneSandbox, openStandaloneSandbox } from './sandbox/standalone.ts';
 export { remedyFor, type SandboxUnavailable, tryClusterNamespaces, trySandbox } from './sandbox/trial.ts';
 export {

@@ -7,4 +7,4 @@ export type { MachineFlags, MachineRequest } from './request.ts';
 export { foregroundService, systemdService } from './service.ts';
 export { setUpMachine } from './set-up.ts';
 export type { SetUpOptions, SetUpResult } from './set-up.ts';
-export { isServer, listSharedImages, shareImages, unshareImages } from './shared-images.ts';
+export { listSharedImages, shareImages, unshareImages } from './shared-images.ts';

@@ -3,6 +3,7 @@ import { configMaps } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { codeOf, messageOf } from '@flotilla/base';
 import {
+  type ArchiveSource,
   type SharedImage,
   openImageLibrary,
   parseSharedImages,
@@ -11,15 +12,9 @@ import {
   sharedImagesMap,
 } from '@flotilla/oci';
 import { readImageServers } from '../components/host/image-servers.ts';
-import { readMachineRecord } from '../state/machine-record.ts';
-import type { StateDirectory } from '../state/state-directory.ts';
 import { apiServers } from '../trust/tokens.ts';
 import { withClients } from './clients.ts';
 import { type MachineContext, requireRecord, waitUntil } from './context.ts';
-
-export function isServer(state: StateDirectory): boolean {
-  return readMachineRecord(state)?.role === 'server';
-}
 
 function withApi<T>(context: MachineContext, use: (api: ApiClient) => Promise<T>): Promise<T> {
   return withClients(context, requireRecord(context.state), ({ api }) => use(api));
@@ -31,11 +26,15 @@ function withApi<T>(context: MachineContext, use: (api: ApiClient) => Promise<T>
  * @returns the images' names
  * @throws OperatingError `CLUSTER_UNREACHABLE`, `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID`
  */
-export function shareImages(context: MachineContext, file: string, name?: string): Promise<readonly string[]> {
+export function shareImages(
+  context: MachineContext,
+  archive: ArchiveSource,
+  name?: string,
+): Promise<readonly string[]> {
   const { state, clock } = context;
   return withApi(context, async (api) => {
     const library = openImageLibrary({ directory: state.sharedImages, clock });
-    const names = await library.load(file, name);
+    const names = await library.load(archive, name);
     const images = library.store
       .list()
       .filter((record) => names.includes(record.name))

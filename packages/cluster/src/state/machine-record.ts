@@ -61,3 +61,7 @@ function isMachineRecord(value: object): value is MachineRecord {
 export function writeMachineRecord(state: StateDirectory, record: MachineRecord): void {
   replaceFile(state.machine, `${JSON.stringify({ format, ...record }, undefined, 2)}\n`, { flush: true });
 }
+
+export function isServer(state: StateDirectory): boolean {
+  return readMachineRecord(state)?.role === 'server';
+}

@@ -376,7 +376,7 @@ const reportMaxBytes = 64 << 10;
  * Reads the report of a container's setup (see `Isolation.firstProgram`), and resolves when its program starts.
  * @throws OperatingError `INVALID_CONTAINER` with the reported error
  */
-async function programStarted(report: Readable | Writable | null | undefined): Promise<void> {
+export async function programStarted(report: Readable | Writable | null | undefined): Promise<void> {
   assert(report instanceof Readable, 'file descriptor 3 is a pipe');
   let text = '';
   for await (const chunk of report as AsyncIterable<Buffer>) {

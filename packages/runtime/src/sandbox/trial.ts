@@ -28,8 +28,11 @@ export async function trySandbox(): Promise<{ readonly works: true } | SandboxUn
   return trial.works ? { works: true } : trial;
 }
 
-/** Creates cluster namespaces and runs a trial pod in them. Returns the empty namespaces, or why they do not work. */
-export async function tryClusterNamespaces(): Promise<
+/**
+ * Creates cluster namespaces and runs a trial pod in them, unless the caller's own first container is trial enough.
+ * Returns the empty namespaces, or why they do not work.
+ */
+export async function tryClusterNamespaces({ startsPod = true } = {}): Promise<
   { readonly works: true; readonly namespaces: OwnedNamespaces } | SandboxUnavailable
 > {
   if (process.platform !== 'linux') {
@@ -48,7 +51,7 @@ export async function tryClusterNamespaces(): Promise<
     return { works: false, reason, remedy: `install the packages ${missing.join(', ')}` };
   }
   try {
-    return { works: true, namespaces: await openTestedNamespaces() };
+    return { works: true, namespaces: await (startsPod ? openTestedNamespaces() : openClusterNamespaces()) };
   } catch (error) {
     if (codeOf(error) === undefined) throw error;
     return { works: false, reason: messageOf(error), remedy: remedyFor(readSetting) };

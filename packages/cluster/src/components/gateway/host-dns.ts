@@ -4,6 +4,7 @@ import {
   type Clock,
   type EndStep,
   type Logger,
+  endAfter,
   followFile,
   formatResolverFile,
   messageOf,
@@ -25,11 +26,22 @@ export interface HostDnsOptions {
   readonly logger: Logger;
 }
 
+/** Answers queries at the gateway's address. `settings` names it as the name server. */
+export async function startHostDns(
+  namespaces: OwnedNamespaces,
+  { clock, logger }: Omit<HostDnsOptions, 'resolverFile'>,
+) {
+  const ofMachine = followFile(resolvConf, parseResolverFile);
+  const place = { host: gateway.host, port: 53 };
+  const sockets = { datagrams: await namespaces.listenDatagrams(place), server: await namespaces.listen(place) };
+  const close = startDnsRelay(sockets, { ...hostResolver({ resolvConf }), clock, logger });
+  return { settings: () => ({ ...ofMachine(), servers: [gateway.host] }), close };
+}
+
 export async function relayHostDns(namespaces: OwnedNamespaces, options: HostDnsOptions): Promise<EndStep> {
-  const { resolverFile, clock, logger } = options;
-  const settings = followFile(resolvConf, parseResolverFile);
-  const write = (): void =>
-    replaceFile(resolverFile, formatResolverFile({ ...settings(), servers: [gateway.host] }), { mode: 0o644 });
+  const { resolverFile, logger } = options;
+  const { settings, close } = await startHostDns(namespaces, options);
+  const write = (): void => replaceFile(resolverFile, formatResolverFile(settings()), { mode: 0o644 });
   const update = (): void => {
     try {
       write();
@@ -37,10 +49,11 @@ export async function relayHostDns(namespaces: OwnedNamespaces, options: HostDns
       logger.warn("failed to update the nodes' resolv.conf", { reason: messageOf(error) });
     }
   };
-  write();
-  const place = { host: gateway.host, port: 53 };
-  const sockets = { datagrams: await namespaces.listenDatagrams(place), server: await namespaces.listen(place) };
-  const close = startDnsRelay(sockets, { ...hostResolver({ resolvConf }), clock, logger });
+  try {
+    write();
+  } catch (error) {
+    return endAfter(error, [close]);
+  }
   watchFile(resolvConf, { interval: pollMs, persistent: false }, update);
   return () => {
     unwatchFile(resolvConf, update);

@@ -7,7 +7,7 @@ import type { Command, ContainerContext, Program } from '../../process/isolation
 import { terminalType } from '../../process/terminal.ts';
 import { waiter } from '../../process/waiter.ts';
 import { type Step, initArguments } from '../init/init.ts';
-import { type Users, dropPrivileges, firstSteps, userOf } from '../init/process-steps.ts';
+import { type Users, dropPrivileges, firstSteps, pretendOtherUsers, userOf } from '../init/process-steps.ts';
 import { hasHostIpc, sharesIpc } from '../pod/pod-ipc.ts';
 import { hasHostPid } from '../pod/pod-processes.ts';
 import { type RootOptions, followsMachine, prepareRoot, sharesWithMachine } from './container-root.ts';
@@ -59,6 +59,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...(tty && sharesProcesses ? [['continue_on_terminal'] as const] : []),
     ...(tty ? [] : [[joinsPids ? 'continue_in_child' : 'start_session'] as const]),
     ...(hasOwnUserNamespace(config, options) ? [['map_user', uid, gid] as const] : []),
+    ...(options.isBuildStep === true && !options.hasOtherUsers ? pretendOtherUsers() : []),
     ...dropPrivileges(config, options),
     execute(context, [...config.command, ...config.args]),
   ];

@@ -18,6 +18,11 @@ export interface RootOptions extends Users {
   readonly controllers: readonly string[];
   /** True if the steps run outside the container's PID namespace, after `join_pids`. */
   readonly joinsPids: boolean;
+  /**
+   * The root of a build step must be an overlay, whose upper directory becomes a layer. With only one uid mapped, its
+   * calls to change owners and users succeed without effect. Default: false.
+   */
+  readonly isBuildStep?: boolean;
 }
 
 export interface RootSteps {
@@ -44,7 +49,7 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
     begin: [
       ...config.mounts.flatMap(mountImageVolume),
       ...(image
-        ? [mountImage(directory, image), ...config.mounts.flatMap(fillVolume)]
+        ? [mountImage(directory, image, { mayCopy: options.isBuildStep !== true }), ...config.mounts.flatMap(fillVolume)]
         : mountMachineRoot(directory, context)),
       ...mountDev(context, options),
       ...(config.tty === true ? mountConsole(join(directory, 'root'), config, options) : []),

@@ -26,7 +26,11 @@ export function imageOf({ directory }: Pick<ContainerContext, 'directory'>): Kep
 }
 
 /** Prepares a directory that has an empty `root`, and returns the step that mounts the image there. */
-export function mountImage(directory: string, { layers, canOverlay }: KeptImage): Step {
+export function mountImage(
+  directory: string,
+  { layers, canOverlay }: KeptImage,
+  { mayCopy } = { mayCopy: true },
+): Step {
   for (const name of ['upper', 'work']) mkdirSync(join(directory, name));
   // World-readable, whatever the kubelet's umask is.
   chmodSync(join(directory, 'upper'), 0o755);
@@ -36,7 +40,13 @@ export function mountImage(directory: string, { layers, canOverlay }: KeptImage)
   // An image may have no layers, but an overlay needs at least one.
   const lower = names.toReversed().join(':') || 'root';
   const overlay = canOverlay ? `userxattr,lowerdir=${lower},upperdir=upper,workdir=work` : '';
+  if (!mayCopy) return ['mount_overlay', directory, overlay];
   return ['mount_root', directory, overlay, 'sh', '-c', copyLayers, 'sh', whiteoutsName, ...names];
+}
+
+/** The upper directory of a container's overlay. */
+export function upperOf(containerDirectory: string): string {
+  return join(containerDirectory, 'sandbox/upper');
 }
 
 function imagePath(directory: string): string {

@@ -74,6 +74,13 @@ sub mount_root {
   restrict('root', 'nodev');
 }
 
+sub mount_overlay {
+  my ($directory, $overlay) = @_;
+  chdir $directory or die "$directory: $!\n";
+  try_mount('overlay', 'root', 'overlay', "nodev,$overlay")
+    or die "failed to mount overlayfs ($!): it needs Linux 5.11, and an image store on a file system such as ext4\n";
+}
+
 # Replaces ./root with one of its directories. RESOLVE_BENEATH (8) looks up nothing on the host, and fails with EXDEV (18).
 sub narrow_root {
   my ($path) = @_;

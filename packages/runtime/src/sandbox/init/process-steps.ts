@@ -2,7 +2,7 @@
 import type { ContainerConfig } from '@flotilla/cri';
 import { capabilitiesOf, capabilityMask } from './capabilities.ts';
 import type { Step } from './init.ts';
-import { canLoadFilter, defaultFilter } from './seccomp.ts';
+import { canLoadFilter, defaultFilter, ownerFilter } from './seccomp.ts';
 
 export interface Users {
   /** True if more than one uid is mapped. Otherwise a process has its user before it drops its privileges. */
@@ -43,4 +43,9 @@ export function dropPrivileges(config: ContainerConfig, { hasOtherUsers }: Users
     ['set_capabilities', mask],
     ...(noNewPrivileges ? [['forbid_new_privileges'] as const] : []),
   ];
+}
+
+/** Must come before `dropPrivileges`. */
+export function pretendOtherUsers(): Step[] {
+  return canLoadFilter() ? [['load_filter', ownerFilter().toString('hex')]] : [];
 }

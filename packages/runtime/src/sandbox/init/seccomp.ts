@@ -6,7 +6,7 @@
  */
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
-import { type Abi, type Syscall, abisOfMachine, numberOf } from './syscalls.ts';
+import { type Abi, type Syscall, abisOfMachine, nativeAbi, numberOf } from './syscalls.ts';
 
 const alwaysDenied: readonly Syscall[] = [
   'add_key',
@@ -86,11 +86,42 @@ export function canLoadFilter(): boolean {
 
 /** Returns the `struct sock_filter` array for a container with these capabilities. */
 export function defaultFilter(capabilities: readonly string[]): Buffer {
-  const program = [
+  return assemble([
     load(offsets.architecture),
     ...abisOfMachine().flatMap((abi) => ifAnyOf([abi.auditArchitecture], rulesFor(abi, capabilities))),
     failWith('ENOSYS'),
-  ];
+  ]);
+}
+
+const ownerSyscalls: readonly Syscall[] = [
+  'chown',
+  'fchown',
+  'fchownat',
+  'lchown',
+  'setfsgid',
+  'setfsuid',
+  'setgid',
+  'setgroups',
+  'setregid',
+  'setresgid',
+  'setresuid',
+  'setreuid',
+  'setuid',
+];
+
+/**
+ * A filter under which the calls that change owners and users do nothing and succeed, so that package managers work with
+ * one uid. It allows all others: the default filter is loaded too.
+ */
+export function ownerFilter(): Buffer {
+  const abi = nativeAbi();
+  const numbers = ownerSyscalls.flatMap((name) => numberOf(name, abi) ?? []);
+  const succeed = { code: codes.return, operand: 0x5_0000 };
+  const rules = [load(offsets.syscall), ...ifAnyOf(numbers, [succeed]), allow];
+  return assemble([load(offsets.architecture), ...ifAnyOf([abi.auditArchitecture], rules), allow]);
+}
+
+function assemble(program: readonly Instruction[]): Buffer {
   const bytes = Buffer.alloc(program.length * 8);
   for (const [index, { code, ifTrue = 0, ifFalse = 0, operand }] of program.entries()) {
     bytes.writeUInt16LE(code, index * 8);

@@ -1,0 +1,180 @@
+/**
+ * Runs the RUN instructions of an image build. Each is a container as that of a pod with the default security context: the
+ * same init program, namespaces, masks, capabilities, seccomp filter and limit on processes.
+ */
+import { chmodSync, closeSync, openSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { type ResolverSettings, allEnded, assert, markHandled } from '@flotilla/base';
+import { type StdioOptions, spawn } from '@flotilla/base/child-process';
+import type { ContainerConfig, Mount, PodSandboxConfig } from '@flotilla/cri';
+import { childCgroup, createParentCgroup, userNamespaceOf } from '@flotilla/linux';
+import type { RunStep, StepMount, StepRunner } from '@flotilla/oci/build';
+import { type OwnedNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
+import { defaultPodMaxPids, limitPod } from '../pod-cgroup.ts';
+import { containerCgroup } from '../process/container-cgroup.ts';
+import { programStarted } from '../process/container-process.ts';
+import type { Program } from '../process/isolation.ts';
+import { spawnPiped } from '../stdio/piped-command.ts';
+import { PipePool } from '../stdio/pipes.ts';
+import { firstProgram } from './container/container-program.ts';
+import { keepImage, upperOf } from './container/image-root.ts';
+import { type PodLink, addPodLink, openNodeNetwork } from './pod/pod-network.ts';
+
+export interface StepRunnerOptions extends Pick<PodLink, 'address' | 'router'> {
+  /** Namespaces for this build alone. The runner closes them. */
+  readonly namespaces: OwnedNamespaces;
+  /** Connects the namespaces to the outside, before the first step that has a network. */
+  connect(): Promise<ResolverSettings>;
+}
+
+const hostname = 'build';
+/** Names of the network namespaces. */
+const networks = { online: 'online', offline: 'offline' };
+
+/** apt checks that it has become the user `_apt`, which it cannot with one id. The file is in /dev, so it is in no layer. */
+const aptConfig: StepMount = {
+  type: 'file',
+  target: '/dev/apt.conf',
+  bytes: Buffer.from('APT::Sandbox::User "root";\n'),
+  mode: 0o444,
+  uid: 0,
+  gid: 0,
+};
+
+export function createStepRunner({ namespaces, address, router, connect }: StepRunnerOptions): StepRunner {
+  const users = userNamespaceOf(namespaces.identity);
+  const { hasOtherUsers } = users;
+  const pipes = new PipePool();
+  let online: Promise<ResolverSettings> | undefined;
+  let offline: Promise<void> | undefined;
+  let count = 0;
+
+  const openNetwork = async (hasNetwork: boolean): Promise<ResolverSettings> => {
+    if (hasNetwork) return (online ??= goOnline());
+    await (offline ??= namespaces.run('ip netns add "$1" && ip -netns "$1" link set lo up', [networks.offline]));
+    return { servers: [], searches: [], options: [] };
+  };
+
+  const goOnline = async (): Promise<ResolverSettings> => {
+    await openNodeNetwork(namespaces, router);
+    const connecting = connect();
+    await allEnded([connecting, addPodLink(namespaces, { id: networks.online, address, router, ipv6: undefined })]);
+    return connecting;
+  };
+
+  /** Files and tmpfs mounts lie in the namespaces' own /run, which is in memory and ends with them. */
+  const provide = async (mount: StepMount, path: string): Promise<Mount> => {
+    const at = { container_path: mount.target };
+    if (mount.type === 'bind') return { ...at, host_path: mount.source, readonly: mount.isReadOnly };
+    if (mount.type === 'tmpfs') {
+      await namespaces.run('mkdir "$1" && mount -t tmpfs -o "size=$2" tmpfs "$1"', [path, mount.size ?? '50%']);
+    } else {
+      const outside = `/proc/${namespaces.identity.pid}/root${path}`;
+      writeFileSync(outside, mount.bytes, { mode: 0o600 });
+      chmodSync(outside, mount.mode);
+      if (hasOtherUsers && mount.uid + mount.gid > 0)
+        await namespaces.run('chown "$1" "$2"', [`+${mount.uid}:+${mount.gid}`, path]);
+    }
+    // Like a subPath, it is not looked up on the host.
+    return { ...at, host_path: path, readonly: mount.type === 'file', is_sub_path: true };
+  };
+
+  const prepare = async (step: RunStep, id: string): Promise<Program> => {
+    const { directory, layers, hasNetwork, user } = step;
+    if (hasOtherUsers) users.checkIds([user.uid, user.gid, ...user.groups]);
+    const dns = await openNetwork(hasNetwork);
+    const mounts = [writeHosts(directory, hasNetwork ? address : '127.0.1.1')];
+    for (const mount of [...(hasOtherUsers ? [] : [aptConfig]), ...step.mounts])
+      mounts.push(await provide(mount, `/run/${id}-${mounts.length}`));
+    const environment = new Map([
+      ...(hasOtherUsers ? [] : [['APT_CONFIG', aptConfig.target] as const]),
+      ...step.environment,
+    ]);
+    const config = containerConfig({ ...step, environment }, mounts);
+    const pod = {
+      id,
+      createdAtMs: 0,
+      config: podConfig(dns),
+      address,
+      ownAddress: true,
+      state: 'ready',
+      epoch: '',
+    } as const;
+    const podCgroup = childCgroup(namespaces.cgroup, id);
+    createParentCgroup(podCgroup);
+    limitPod(podCgroup, pod.config, defaultPodMaxPids);
+    const cgroup = containerCgroup(podCgroup, 'container');
+    cgroup.limit({});
+    keepImage(directory, { layers, canOverlay: true, volumes: [] });
+    const network = podNetwork(namespaces, hasNetwork ? networks.online : networks.offline);
+    const enter = enterNamespaces({ ...namespaces, network });
+    const options = { enter, hasOtherUsers, sharedPids: undefined, controllers: cgroup.controllers, isBuildStep: true };
+    return cgroup.enter(firstProgram({ config, directory, marker: id, pod, covered: [] }, options));
+  };
+
+  return {
+    users,
+    async run(step) {
+      const program = await prepare(step, `step-${(count += 1)}`);
+      const abort = (): void => markHandled(namespaces.close());
+      step.signal.throwIfAborted();
+      step.signal.addEventListener('abort', abort);
+      try {
+        return { exitCode: await runToEnd(program, pipes, step.log), upper: upperOf(step.directory) };
+      } finally {
+        step.signal.removeEventListener('abort', abort);
+      }
+    },
+    close() {
+      pipes.close();
+      return namespaces.close();
+    },
+  };
+}
+
+/** The waiter exits only after the kernel has killed what the command left running. */
+async function runToEnd({ file, args, launch }: Program, pipes: PipePool, log: RunStep['log']): Promise<number> {
+  const discard = openSync('/dev/null', 'w');
+  const { child, stdout, stderr, exited, drained } = await spawnPiped(
+    (stdio) => {
+      assert(Array.isArray(stdio), 'the streams are a list');
+      // The descriptors are those of `spawnWaiter`.
+      const descriptors: StdioOptions = [...stdio, 'pipe', 'ignore', 'ignore', 'ignore', discard];
+      return spawn(file, args, { ...launch, detached: true, stdio: descriptors });
+    },
+    { pipes, hasStdin: false },
+  ).finally(() => closeSync(discard));
+  for (const input of [stdout, stderr]) createInterface({ input }).on('line', log);
+  await allEnded([programStarted(child.stdio[3]), exited, drained]);
+  return exited;
+}
+
+function writeHosts(directory: string, address: string): Mount {
+  const path = join(directory, 'hosts');
+  writeFileSync(path, `127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n${address}\t${hostname}\n`);
+  chmodSync(path, 0o644);
+  return { container_path: '/etc/hosts', host_path: path, readonly: false };
+}
+
+function podConfig(dns: ResolverSettings): PodSandboxConfig {
+  const metadata = { name: hostname, uid: hostname, namespace: hostname, attempt: 0 };
+  return { metadata, hostname, dns_config: dns, log_directory: '', port_mappings: [], labels: {}, annotations: {} };
+}
+
+function containerConfig({ argv, environment, user, workingDirectory }: RunStep, mounts: Mount[]): ContainerConfig {
+  const ids = { run_as_user: { value: user.uid }, run_as_group: { value: user.gid }, supplemental_groups: user.groups };
+  return {
+    metadata: { name: hostname, attempt: 0 },
+    image: { image: '' },
+    command: argv,
+    args: [],
+    working_dir: workingDirectory,
+    envs: [...environment].map(([key, value]) => ({ key, value })),
+    mounts,
+    labels: {},
+    annotations: {},
+    log_path: '',
+    linux: { security_context: ids },
+  };
+}
