@@ -1,9 +1,15 @@
 import { execFile, execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import {
+  copyImage,
+  openPrivateRegistry,
+  temporaryDirectory,
+  withImageTools,
+} from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
 
 const flotilla = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
@@ -32,3 +38,29 @@ t.test(
     t.notMatch(await run('ls'), /app/);
   },
 );
+
+t.test('flotilla image builds, tags, saves, loads from a pipe and pushes', withImageTools, async (t) => {
+  const directory = temporaryDirectory(t);
+  const { image: base, secret } = await openPrivateRegistry(t);
+  const remote = base.replace('web:1', 'built:1');
+  writeFileSync(join(directory, 'config.json'), Buffer.from(secret.data?.['.dockerconfigjson'] ?? '', 'base64'));
+  writeFileSync(join(directory, 'Dockerfile'), `FROM ${base}\nARG NAME\nCOPY Dockerfile /$NAME`);
+  const sh = async (script: string, more = {}): Promise<string> => {
+    const image = `image() { store=$1; shift; "${process.execPath}" "${flotilla}" image "$@" --image-dir $store; }`;
+    const options = { cwd: directory, env: { ...process.env, DOCKER_CONFIG: directory, NAME: 'name', ...more } };
+    return (await promisify(execFile)('sh', ['-ec', `${image}; ${script}`], options)).stdout;
+  };
+  const id = /writing image (sha256:\w+)/.exec(await sh('image a build -t app --build-arg NAME --label a=b=c .'))?.[1];
+  const loaded = await sh(`image a tag app ${remote}; image a save app ${remote} | image b load -`);
+  t.equal(loaded, `tagged ${remote}\nloaded docker.io/library/app:latest\nloaded ${remote}\n`);
+  await t.rejects(sh(`image b push ${remote}`, { DOCKER_CONFIG: '/nonexistent' }), {
+    code: 1,
+    stderr: /push access denied/,
+  });
+  t.match(await sh(`image b push ${remote}`), /^(?:\w{12}: pushed\n){3}pushed .*: sha256:\w{64}\n$/);
+  const login = ['--src-tls-verify=false', '--src-creds=alice:open sesame'];
+  await copyImage(`docker://${remote}`, `dir:${directory}/pulled`, ...login);
+  const { config, layers } = JSON.parse(await sh('cat pulled/manifest.json')) as Record<string, unknown>;
+  t.match({ config, layers }, { config: { digest: id }, layers: [{ mediaType: /gzip$/ }, { mediaType: /gzip$/ }] });
+  t.match(await sh(`cat pulled/${id?.slice('sha256:'.length)}`), '"Labels":{"a":"b=c"}');
+});

@@ -58,6 +58,11 @@ export function flagsToChoose({ cluster, stateDir, env }: KubeconfigChoice & { r
   return isHiddenByVariable || hasNeighbours ? `${state} --cluster ${cluster}` : state;
 }
 
+/** Those of all local clusters that are up. */
+export function runningKubeconfigs({ stateDir }: ClusterChoice): readonly string[] {
+  return allRunning(stateDir).map(({ kubeconfig }) => kubeconfig);
+}
+
 function allRunning(stateDir: string): readonly RunningCluster[] {
   if (!existsSync(stateDir)) return [];
   return entriesOf(stateDir).flatMap((name) => readRunning(stateDirectory(name, stateDir).running) ?? []);

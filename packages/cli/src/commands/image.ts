@@ -1,6 +1,9 @@
 /** The commands of `flotilla image`: they list and change the images of this machine, and on a server the cluster's shared ones. */
+import { createWriteStream } from 'node:fs';
+import { pipeline } from 'node:stream/promises';
 import { OperatingError, codeOf, systemClock } from '@flotilla/base';
-import { isServer, listSharedImages, shareImages, unshareImages } from '@flotilla/cluster/machine';
+import { isServer } from '@flotilla/cluster';
+import type * as machine from '@flotilla/cluster/machine';
 import {
   type SharedImage,
   credentialsFor,
@@ -11,6 +14,7 @@ import {
   ownCredentials,
   parseImageName,
   readRegistrySettings,
+  writeArchive,
 } from '@flotilla/oci';
 import { textTable } from '../terminal/text-table.ts';
 import { type ClusterChoice, chooseMachine, refuseIfMachineIsHidden } from './choose-cluster.ts';
@@ -23,10 +27,19 @@ export interface ImageFlags extends ClusterChoice {
 /** The dependencies of an image command. */
 export type ImageContext = Pick<MachineContext, 'env' | 'signal' | 'report'>;
 
-type MachineContext = Parameters<typeof shareImages>[0];
+type MachineContext = Parameters<typeof machine.shareImages>[0];
+
+/** Only a server needs this code, which takes longer to load than a build from the cache. */
+const loadMachine = () => import('@flotilla/cluster/machine');
+
+const shareImages: typeof machine.shareImages = async (...args) => (await loadMachine()).shareImages(...args);
+
+async function sharedBy(server: MachineContext | undefined): Promise<readonly SharedImage[]> {
+  return server ? (await loadMachine()).listSharedImages(server) : [];
+}
 
 /** Defined on a server of `flotilla init` or `join`, unless the flags name a store. */
-function serverOf(flags: ImageFlags, context: ImageContext): MachineContext | undefined {
+export function serverOf(flags: ImageFlags, context: ImageContext): MachineContext | undefined {
   if (flags.imageDir !== undefined) return undefined;
   refuseIfMachineIsHidden(flags);
   const state = chooseMachine(flags);
@@ -35,7 +48,7 @@ function serverOf(flags: ImageFlags, context: ImageContext): MachineContext | un
 
 export async function listImages(flags: ImageFlags, context: ImageContext): Promise<string> {
   const server = serverOf(flags, context);
-  const shared = server ? await listSharedImages(server) : [];
+  const shared = await sharedBy(server);
   const local = await withImages(flags, ({ list }) => Promise.resolve(list()));
   const own = local.flatMap(({ repo_tags: tags, repo_digests: digests, ...image }) =>
     // An image without a tag is listed by its digest.
@@ -60,30 +73,99 @@ export async function loadArchive(
   context: ImageContext,
 ): Promise<readonly string[]> {
   const server = serverOf(flags, context);
-  if (server) return (await shareImages(server, file, flags.name)).map((name) => `loaded ${name} for all machines`);
-  const isWorker = flags.imageDir === undefined && chooseMachine(flags) !== undefined;
-  const where = isWorker ? ' for this machine only; load it on a server for all' : '';
-  return (await withImages(flags, ({ load }) => load(file, flags.name))).map((name) => `loaded ${name}${where}`);
+  if (file === '-' && process.stdin.isTTY)
+    throw new OperatingError('INVALID_OPTIONS', 'pipe an archive into this command');
+  const source = file === '-' ? process.stdin : file;
+  if (server) return (await shareImages(server, source, flags.name)).map((name) => `loaded ${name} for all machines`);
+  const where = isWorker(flags) ? ' for this machine only; load it on a server for all' : '';
+  return (await withImages(flags, ({ load }) => load(source, flags.name))).map((name) => `loaded ${name}${where}`);
 }
 
-/** Uses the credentials that `docker login` saved, if they are for the image's registry. */
-export function pullImage(flags: ImageFlags, name: string, signal: AbortSignal): Promise<string> {
-  return withImages(flags, async ({ pull }) => {
-    const [auth] = credentialsFor(parseImageName(name), [ownCredentials()]);
-    return shortId(await pull(name, { auth, signal }));
+function isWorker(flags: ImageFlags): boolean {
+  return flags.imageDir === undefined && chooseMachine(flags) !== undefined;
+}
+
+/** On a server, shares images of this machine's store. Returns each name, and for which machines it holds. */
+export async function publish(
+  flags: ImageFlags,
+  context: ImageContext,
+  { library, names }: { readonly library: ImageLibrary; readonly names: readonly string[] },
+): Promise<readonly string[]> {
+  const server = serverOf(flags, context);
+  if (server) return (await shareImages(server, library.save(names))).map((name) => `${name} for all machines`);
+  return names.map((name) => (isWorker(flags) ? `${name} for this machine only; do it on a server for all` : name));
+}
+
+/** On a server, copies the shared image of this name into the machine's store. Returns false if none is shared. */
+export async function adoptShared(server: MachineContext | undefined, library: ImageLibrary, image: string) {
+  if (!server) return false;
+  const name = formatImageName(parseImageName(image));
+  const shared = (await sharedBy(server)).find((one) => one.name === name);
+  if (shared && library.find(name)?.image.id !== shared.id) {
+    const { store } = openImageLibrary({ directory: server.state.sharedImages, clock: systemClock });
+    await library.load(writeArchive(store, [shared]));
+  }
+  return shared !== undefined;
+}
+
+/** The new name of a shared image is shared too. */
+export function tagImage(
+  flags: ImageFlags,
+  { image, name }: { readonly image: string; readonly name: string },
+  context: ImageContext,
+): Promise<readonly string[]> {
+  return withImages(flags, async (library) => {
+    const isShared = await adoptShared(serverOf(flags, context), library, image);
+    const names = [await library.tag(image, name)];
+    return isShared ? publish(flags, context, { library, names }) : names;
   });
+}
+
+export function saveImages(
+  flags: ImageFlags & { readonly output?: string },
+  images: readonly string[],
+  context: ImageContext,
+): Promise<void> {
+  const { output = '-' } = flags;
+  const { signal } = context;
+  return withImages(flags, async (library) => {
+    if (output === '-' && process.stdout.isTTY)
+      throw new OperatingError('INVALID_OPTIONS', 'an archive is not for a terminal: give -o FILE, or redirect it');
+    for (const image of images) await adoptShared(serverOf(flags, context), library, image);
+    const archive = library.save(images);
+    await pipeline(archive, output === '-' ? process.stdout : createWriteStream(output, { mode: 0o600 }), { signal });
+  });
+}
+
+/** Returns the digest in the registry. */
+export function pushImage(flags: ImageFlags, image: string, context: ImageContext): Promise<string> {
+  return withImages(flags, async (library) => {
+    await adoptShared(serverOf(flags, context), library, image);
+    return library.push(image, { auth: authFor(image), signal: context.signal, report: context.report });
+  });
+}
+
+/** The credential that `docker login` saved for the image's registry. */
+export function authFor(image: string) {
+  return credentialsFor(parseImageName(image), [ownCredentials()])[0];
+}
+
+export function pullImage(flags: ImageFlags, name: string, signal: AbortSignal): Promise<string> {
+  return withImages(flags, async ({ pull }) => shortId(await pull(name, { auth: authFor(name), signal })));
 }
 
 /** @throws OperatingError `IMAGE_NOT_FOUND`, and then removes none */
 export async function removeImages(flags: ImageFlags, names: readonly string[], context: ImageContext): Promise<void> {
   const server = serverOf(flags, context);
-  const shared = server ? await listSharedImages(server) : [];
+  const shared = await sharedBy(server);
   const sharedAs = (name: string) => shared.filter((one) => one.name === formatImageName(parseImageName(name)));
   await withImages(flags, async ({ find, remove }) => {
     const missing = names.filter((name) => !find(name) && sharedAs(name).length === 0);
     if (missing.length > 0) throw new OperatingError('IMAGE_NOT_FOUND', `there is no image ${missing.join(', ')}`);
     if (server)
-      await unshareImages(
+      await (
+        await loadMachine()
+      ).unshareImages(
         server,
         names.flatMap(sharedAs).map(({ name }) => name),
       );
@@ -91,7 +173,7 @@ export async function removeImages(flags: ImageFlags, names: readonly string[], 
   });
 }
 
-async function withImages<T>(
+export async function withImages<T>(
   { imageDir, registries }: ImageFlags,
   use: (library: ImageLibrary) => Promise<T>,
 ): Promise<T> {
@@ -112,6 +194,6 @@ function shortId(id: string): string {
   return id.replace(/^sha256:/, '').slice(0, 12);
 }
 
-function megabytes(bytes: number): string {
+export function megabytes(bytes: number): string {
   return `${(bytes / 1e6).toFixed(1)} MB`;
 }

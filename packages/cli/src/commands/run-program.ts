@@ -37,8 +37,8 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
   } catch (error) {
     // Commander has already printed the error; asking for help is no error.
     if (error instanceof CommanderError) return error.exitCode;
-    // An interrupted `init` or `join` says what it has undone.
-    if (stopping.signal.aborted && codeOf(error) !== 'SET_UP_FAILED') return 0;
+    // An interrupted `init` or `join` says what it has undone, and an interrupted build must not look like a success.
+    if (stopping.signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(codeOf(error) ?? '')) return 0;
     const message = failureText(error);
     process.stderr.write(`flotilla: ${message}\n`);
     await tellParent({ type: 'failed', message });
