@@ -11,7 +11,15 @@ export interface Goal {
 export interface Row {
   readonly name: string;
   /** Which side was measured. Rows of the same name and different sides are compared, sample by sample. */
-  readonly side: 'flotilla' | 'etcd' | 'containerd' | 'kube-apiserver' | 'direct' | 'grpc-js' | '10 services';
+  readonly side:
+    | 'flotilla'
+    | 'etcd'
+    | 'containerd'
+    | 'buildah'
+    | 'kube-apiserver'
+    | 'direct'
+    | 'grpc-js'
+    | '10 services';
   readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '% of a core' | '/s';
   /** The goal of the row. Default: nothing. */
   readonly goal?: Goal;

@@ -4,6 +4,7 @@ import type { Benchmark } from './benchmark.ts';
 export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark: Benchmark }>>> = {
   ready: () => import('./ready.ts'),
   apply: () => import('./apply.ts'),
+  build: () => import('./build.ts'),
   failover: () => import('./failover.ts'),
   memory: () => import('./memory.ts'),
   idle: () => import('./idle.ts'),

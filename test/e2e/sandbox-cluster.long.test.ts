@@ -5,6 +5,7 @@ import t from 'tap';
 import { testPodNetwork } from './networking/pod-network.ts';
 import { longTimeouts, startCluster } from './support/cluster.ts';
 import { missingTools } from './support/tools.ts';
+import { testBuiltImages } from './workloads/built-images.ts';
 import { startRefusingProxy, testFailedPulls } from './workloads/failed-pulls.ts';
 import { imageTools, testImages } from './workloads/images.ts';
 import { startMirror, testMirror } from './workloads/mirror.ts';
@@ -32,6 +33,9 @@ t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
     ),
     t.test('common images and servers', { skip: missingTools(...imageTools) }, async (t) =>
       testImages(t, await cluster.createNamespace('images')),
+    ),
+    t.test('an image is built, and its pods are rolled', { skip: missingTools('busybox') }, async (t) =>
+      testBuiltImages(t, await cluster.createNamespace('built')),
     ),
     t.test('`images.registries` names a mirror', async (t) => testMirror(t, await cluster.createNamespace('mirror'))),
     t.test('StackServices', async (t) => testStackServices(t, await cluster.createNamespace('stack'))),

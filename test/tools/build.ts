@@ -36,11 +36,14 @@ function buildGo(program: GoProgram, path: string): void {
   run('go', [...(program === 'envtest' ? ['test', '-c'] : ['build']), flags, '-o', path, goPackages[program]]);
 }
 
-function createEnvironment(manifest: string, directory: string): void {
-  run('micromamba', ['create', '--yes', '--quiet', '--prefix', directory, '--file', manifest]);
+/** Some programs have the path of their libraries written into them, which must be the final one. */
+function createEnvironment(manifest: string, directory: string, finalPath: string): void {
+  const prefixes = ['--prefix', directory, '--relocate-prefix', finalPath];
+  run('micromamba', ['create', '--yes', '--quiet', ...prefixes, '--file', manifest]);
 }
 
-const install: Readonly<Record<Library, (manifest: string, directory: string) => void>> = {
+const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
+  buildah: createEnvironment,
   kubernetes: createEnvironment,
   mongodb: createEnvironment,
   'python-kubernetes': (manifest, directory) => {
@@ -60,7 +63,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string) =>
 
 /** Returns the program that installs `tool`, and where to get that. */
 function installerOf(tool: Tool): readonly [program: string, source: string] {
-  if (tool === 'kubernetes' || tool === 'mongodb')
+  if (isLibrary(tool) && install[tool] === createEnvironment)
     return ['micromamba', 'see https://mamba.readthedocs.io, under Installation'];
   if (tool === 'python-kubernetes') return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
@@ -80,7 +83,7 @@ function build(tool: Tool): void {
   console.log(`installing ${tool}`);
   const unfinished = `${path}.${process.pid}`;
   try {
-    if (isLibrary(tool)) install[tool](libraryManifests[tool], unfinished);
+    if (isLibrary(tool)) install[tool](libraryManifests[tool], unfinished, path);
     else buildGo(tool, unfinished);
     // Another clone may have been faster.
     if (!existsSync(path)) renameSync(unfinished, path);

@@ -26,6 +26,7 @@ export type GoProgram = keyof typeof goPackages;
 
 /** Library → the file beside this one that pins its version. Each is installed as a folder. */
 export const libraryManifests = {
+  buildah: 'buildah/environment.yml',
   kubernetes: 'kubernetes/environment.yml',
   mongodb: 'mongodb/environment.yml',
   'python-kubernetes': 'python/requirements.txt',
@@ -38,7 +39,7 @@ export type Tool = GoProgram | Library;
 export const tools = [...Object.keys(goPackages), ...Object.keys(libraryManifests)] as readonly Tool[];
 
 /** The tools of `make tools` and CI, which are only downloaded. */
-export const prebuiltTools: readonly Tool[] = ['kubernetes', 'python-kubernetes', 'test-runners'];
+export const prebuiltTools: readonly Tool[] = ['buildah', 'kubernetes', 'python-kubernetes', 'test-runners'];
 
 export const isLibrary = (tool: Tool): tool is Library => tool in libraryManifests;
 

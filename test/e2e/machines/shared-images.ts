@@ -66,6 +66,13 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     t.match(await c.host.sh('flotilla image ls'), /^docker.io\/library\/app:latest .* yes$/m);
   });
 
+  await t.test('an image that is built on a server runs everywhere, also from a shared base', async (t) => {
+    const dockerfile = 'FROM app\nRUN echo -n " and built" >>/version';
+    const script = 'mkdir /var/lib/empty && echo "$1" | flotilla image build -t built -f - /var/lib/empty';
+    t.match(await c.host.sh(script, dockerfile), /^built docker.io\/library\/built:latest for all machines$/m);
+    t.same(await onWorkers('built', 'Always'), ['second and built', 'second and built']);
+  });
+
   await t.test('a node may fetch shared images, and nothing else; it may not change their list', async (t) => {
     const curl = `curl -s -o /dev/null -w '%{http_code}' --cacert ${stateDirectory}/pki/ca.crt`;
     const asNode = `${curl} --cert ${stateDirectory}/nodes/${worker.host.name}/pki/kubelet-client-current.pem`;

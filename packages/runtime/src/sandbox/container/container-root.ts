@@ -49,7 +49,10 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
     begin: [
       ...config.mounts.flatMap(mountImageVolume),
       ...(image
-        ? [mountImage(directory, image, { mayCopy: options.isBuildStep !== true }), ...config.mounts.flatMap(fillVolume)]
+        ? [
+            mountImage(directory, image, { mayCopy: options.isBuildStep !== true }),
+            ...config.mounts.flatMap(fillVolume),
+          ]
         : mountMachineRoot(directory, context)),
       ...mountDev(context, options),
       ...(config.tty === true ? mountConsole(join(directory, 'root'), config, options) : []),

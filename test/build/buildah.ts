@@ -1,0 +1,37 @@
+/** Runs buildah as root, with its storage in a directory and its mounts in a namespace of their own. */
+import { execFile } from 'node:child_process';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { programPath } from '../tools/programs.ts';
+
+/** It keeps a cache in /var/lib and locks in /run, wherever its storage is. */
+const isolated = 'mount -t tmpfs none /var/lib && mount -t tmpfs none /run && exec "$@"';
+
+export function openBuildah(directory: string): (command: string, ...args: string[]) => Promise<void> {
+  const [policy, registries] = [join(directory, 'policy.json'), join(directory, 'registries.conf')];
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(policy, JSON.stringify({ default: [{ type: 'insecureAcceptAnything' }] }));
+  writeFileSync(registries, '');
+  // It wants to find netavark, which conda-forge lacks and `--network=host` never calls.
+  symlinkSync('/usr/bin/false', join(directory, 'netavark'));
+  const settings = join(directory, 'containers.conf');
+  // Its default limits may be above those that this process can set.
+  const limits = '[containers]\ndefault_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]';
+  writeFileSync(settings, `${limits}\n[engine]\nhelper_binaries_dir = ${JSON.stringify([directory])}\n`);
+  const bin = join(programPath('buildah'), 'bin');
+  const storage = ['--root', join(directory, 'root'), '--runroot', join(directory, 'run'), '--storage-driver=overlay'];
+  const env = {
+    PATH: `${bin}:/usr/sbin:/usr/bin`,
+    HOME: directory,
+    TMPDIR: directory,
+    CONTAINERS_CONF: settings,
+    BUILDAH_ISOLATION: 'chroot',
+  };
+  return async (command, ...args) => {
+    const buildah = [join(bin, 'buildah'), ...storage, '--registries-conf', registries, command];
+    const flags = ['--signature-policy', policy, '--tls-verify=false'];
+    const argv = ['--mount', 'sh', '-c', isolated, 'sh', ...buildah, ...flags, ...args];
+    await promisify(execFile)('unshare', argv, { env });
+  };
+}

@@ -1,0 +1,188 @@
+/** The builder without RUN: its language, its cache, and that nothing outside the context is read or written. */
+import { once } from 'node:events';
+import { readdirSync, renameSync, symlinkSync, utimesSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { pruneBuildCache } from '@flotilla/oci/build';
+import { tarOf } from '@flotilla/oci/test/support/image-bench';
+import t from 'tap';
+import { missingTools } from '../e2e/support/tools.ts';
+import { type BuildResult, openBuilder, writeFiles } from './projects.ts';
+
+const textsOf = ({ files }: BuildResult): string => [...files.values()].map(({ text }) => text).join();
+
+t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
+  const { build, directory, library, newContext } = await openBuilder(t);
+  const outside = join(directory, 'outside');
+  writeFiles(outside, { canary: 'CANARY' });
+
+  await t.test('what is not honoured is an error that names the line', async (t) => {
+    const failures = {
+      'FETCH x': /unknown instruction: FETCH/,
+      'COPY --bogus a b': /COPY --bogus is not supported/,
+      'RUN --security=insecure true': /RUN --security is not supported/,
+      'RUN --network=host true': /--network=host is not supported/,
+      'RUN --mount=type=ssh true': /type=ssh is not supported/,
+      'RUN --mount=type=cache,target=/c,from=x true': /option "from" of --mount=type=cache/,
+      'RUN --mount=type=secret,id=a,required true': /secret a: not found/,
+      'RUN <<EOF': /no line ends the here-document EOF/,
+      'ADD https://example.com/a.git /': /Git repositories are not supported/,
+      'COPY --chmod=u+x Dockerfile /': /must be an octal mode/,
+      'COPY --chown=nobody Dockerfile /': /"nobody"/,
+      'COPY missing /': /"missing" not found in the build context/,
+      'COPY Dockerfile .wh.bin /file': /more than one source/,
+      'COPY .wh.bin /': /cannot begin with \.wh\./,
+      'COPY Dockerfile /etc/passwd/x': /\/etc\/passwd is not a directory/,
+      'COPY --from=first / /': /circular dependency/,
+      'FROM --platform=linux/s390x base': /platform linux\/s390x is not supported/,
+      'WORKDIR ${B:?give B}': /B: give B/,
+      'ENV A="open': /missing "/,
+      'EXPOSE http': /invalid port/,
+      'STOPSIGNAL SIGNOPE': /invalid signal/,
+      'HEALTHCHECK --interval=5 CMD true': /must be a duration/,
+      'ONBUILD FROM base': /not allowed as an ONBUILD trigger/,
+    };
+    for (const [line, message] of Object.entries(failures)) {
+      const building = build({ Dockerfile: `FROM base AS first\n# comment\n${line}\n`, '.wh.bin': '' });
+      await t.rejects(building, { code: 'BUILD_FAILED', message }, line);
+      await t.rejects(building, { message: /Dockerfile:3: / });
+    }
+    await t.rejects(build({ Dockerfile: '# syntax=other/frontend\nFROM base' }), { message: /:1: the directive/ });
+    await t.rejects(build({ Dockerfile: 'FROM base AS a' }, { target: 'b' }), { message: /named stages are: a$/ });
+    t.equal(library.find('built'), undefined);
+  });
+
+  await t.test('variables, the escape directive and here-documents', async (t) => {
+    const { config, files, output } = await build(
+      {
+        Dockerfile: [
+          '# escape=`',
+          'FROM scratch',
+          'ARG P=a/b.c/d.e E=',
+          'LABEL short=${P#*/} long=${P##*/} end=${P%.*} all=${P%%.*} first=${P/./-} every=${P//./-} `',
+          '  unset=${U-u}${E-e} empty=${E:-${P:+set}} path=c:\\dir quoted="`"$E`$"',
+          'EXPOSE 7-8/UDP',
+          'SHELL ["bash", "-c"]',
+          'CMD run it',
+          'COPY <<-one <<"two" /',
+          '\t"$P" \\$P \\n',
+          '\tone',
+          '$P',
+          'two',
+        ].join('\r\n'),
+      },
+      { args: { TYPO: '1' } },
+    );
+    const [patterns, others] = [
+      { short: 'b.c/d.e', long: 'd.e', end: 'a/b.c/d', all: 'a/b', first: 'a/b-c/d.e', every: 'a/b-c/d-e' },
+      { unset: 'u', empty: 'set', path: 'c:\\dir', quoted: '"$' },
+    ];
+    t.strictSame(config['Labels'], { ...patterns, ...others });
+    t.strictSame([files.get('/one')?.text, files.get('/two')?.text], ['"a/b.c/d.e" $P \\n\n', '$P\n']);
+    t.match(config, { ExposedPorts: { '7/udp': {}, '8/udp': {} }, Cmd: ['bash', '-c', 'run it'] });
+    t.match(output, /WARNING: the Dockerfile has no ARG TYPO/);
+  });
+
+  await t.test('steps are cached by content', async (t) => {
+    const context = newContext({ Dockerfile: 'FROM base\nCOPY a /\nCOPY dir /dir', a: 'a', 'dir/b': 'b', other: '' });
+    const cached = ({ output }: BuildResult): number => output.split('CACHED').length - 1;
+    const first = await build(context);
+    utimesSync(join(context, 'a'), 1, 1);
+    writeFiles(context, { other: 'changed' });
+    const second = await build(context);
+    t.strictSame([cached(first), cached(second), second.id], [0, 2, first.id]);
+    writeFiles(context, { 'dir/b': 'c' });
+    const third = await build(context);
+    t.strictSame([cached(third), third.files.get('/dir/b')?.text], [1, 'c']);
+    writeFiles(context, { a: { text: 'a', mode: 0o700 } });
+    t.equal(cached(await build(context)), 0, 'a mode counts, and so do the layers below');
+    t.equal(cached(await build(context, { noCache: true })), 0);
+    await library.remove('built');
+    t.equal(cached(await build(context)), 0, 'a step whose layer was collected runs again');
+    await pruneBuildCache(library.store);
+    t.equal(cached(await build(context)), 0);
+  });
+
+  await t.test('no symlink of the context leads out of it', async (t) => {
+    const files = {
+      absolute: { link: outside },
+      relative: { link: '../outside' },
+      file: { link: `${outside}/canary` },
+    };
+    for (const source of ['absolute/canary', 'relative/canary', 'file', '../outside/canary', '/etc/passwd']) {
+      for (const line of [`COPY ${source} /x`, `ADD ${source} /x`, `RUN --mount=source=${source},target=/x true`])
+        await t.rejects(build({ ...files, Dockerfile: `FROM base\n${line}` }), { message: /not found/ }, line);
+    }
+    const image = await build({ ...files, Dockerfile: 'FROM scratch\nCOPY . /all\nCOPY */canary fil? /matches/' });
+    t.match(image.files.get('/all/absolute'), { kind: /^symlink/, text: outside });
+    t.notMatch(textsOf(image), 'CANARY');
+    await t.rejects(build({ Dockerfile: files.file }), { message: /leads out of the build context/ });
+    const ignored = { '.dockerignore': 'private', private: 'x', link: { link: 'private' } };
+    await t.rejects(build({ ...ignored, Dockerfile: 'FROM base\nCOPY link /' }), { message: /not found/ });
+  });
+
+  await t.test('nor does one that replaces a directory during the build', async (t) => {
+    const context = newContext({ Dockerfile: 'FROM scratch\nCOPY dir/canary /', 'dir/canary': 'inside' });
+    const onLine = (line: string): void => {
+      if (!line.includes('COPY')) return;
+      renameSync(join(context, 'dir'), join(context, 'old'));
+      symlinkSync(outside, join(context, 'dir'));
+    };
+    await t.rejects(build(context, { onLine }), { message: /has changed during the build/ });
+  });
+
+  await t.test('symlinks of stages and of archives stay in the image', async (t) => {
+    const files = {
+      link: { link: outside },
+      'evil.tar': await tarOf([
+        { name: 'out', type: 'symlink', linkname: outside },
+        { name: 'out/through', text: 'x' },
+        { name: `../../../../../..${outside}/dots`, text: 'x' },
+      ]),
+      'hard.tar': await tarOf([{ name: 'hard', type: 'link', linkname: `${outside}/canary` }]),
+    };
+    const first = 'FROM scratch AS first\nCOPY . /\nADD evil.tar /\nCOPY hard.tar /link/copied\nWORKDIR /out/made\n';
+    const image = await build({ ...files, Dockerfile: first });
+    for (const name of ['through', 'dots', 'copied', 'made']) t.ok(image.files.has(`${outside}/${name}`), name);
+    t.strictSame(readdirSync(outside), ['canary']);
+    for (const path of ['/link/canary', '/out/canary']) {
+      const Dockerfile = `${first}FROM scratch\nCOPY --from=first ${path} /`;
+      await t.rejects(build({ ...files, Dockerfile }), { message: /not found in first/ });
+    }
+    await t.rejects(build({ ...files, Dockerfile: 'FROM base\nADD hard.tar /' }), { message: /has no target/ });
+  });
+
+  await t.test('the file of a secret is not copied', async (t) => {
+    const building = build(
+      { Dockerfile: 'FROM base\nCOPY . /', token: 'sesame' },
+      { secrets: { t: Buffer.from('sesame') } },
+    );
+    await t.rejects(building, { message: /\/token would hold the secret "t"/ });
+  });
+
+  await t.test('ADD downloads a URL', async (t) => {
+    const server = createServer(({ url }, response) => {
+      if (url === '/moved/file') response.writeHead(302, { location: '/file' }).end();
+      else response.writeHead(url === '/file' ? 200 : 404).end('abc');
+    });
+    t.teardown(() => server.close().closeAllConnections());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const add = (words: string) => build({ Dockerfile: `FROM scratch\nADD ${words} /to/` });
+    const checksum = '--checksum=sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad';
+    t.strictSame((await add(`${checksum} ${origin}/moved/file`)).files.get('/to/file'), {
+      kind: 'file 600 0:0',
+      text: 'abc',
+    });
+    await t.rejects(add(`${checksum.replace('ba', '00')} ${origin}/file`), { message: /digest mismatch/ });
+    await t.rejects(add(`${origin}/missing`), { message: /status 404/ });
+    await t.rejects(add('http://169.254.169.254/metadata'), { message: /link-local/ });
+  });
+
+  t.strictSame(
+    readdirSync(join(directory, 'images/build')).toSorted(),
+    ['listings', 'mounts', 'steps'],
+    'nothing is left',
+  );
+});

@@ -1,0 +1,115 @@
+/** Build contexts, and a builder in this process. */
+import { chmodSync, mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { systemClock } from '@flotilla/base';
+import { openBuildSandbox } from '@flotilla/cluster/build-sandbox';
+import { removeTree } from '@flotilla/linux';
+import { openImageLibrary } from '@flotilla/oci';
+import { type BuildRequest, build } from '@flotilla/oci/build';
+import {
+  type ImageContent,
+  type LayerEntry,
+  busyboxEntries,
+  readImage,
+  tarOf,
+  writeImageArchive,
+} from '@flotilla/oci/test/support/image-bench';
+import type { Teardown } from '../e2e/support/cluster.ts';
+
+/** Path → content, or a symlink, or content with a mode. */
+export type Files = Readonly<
+  Record<string, string | Buffer | { readonly link: string } | { readonly text: string; readonly mode: number }>
+>;
+
+export function writeFiles(directory: string, files: Files): void {
+  for (const [name, file] of Object.entries(files)) {
+    const path = join(directory, name);
+    mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
+    if (typeof file === 'string' || Buffer.isBuffer(file)) writeFileSync(path, file);
+    else if ('link' in file) symlinkSync(file.link, path);
+    else {
+      writeFileSync(path, file.text);
+      chmodSync(path, file.mode);
+    }
+  }
+}
+
+const programs = 'chmod chown dd env grep head hostname ip ln mkdir mount mv nc nslookup rm test timeout unshare wget';
+
+/** A small distribution: BusyBox, the user `web`, and `/lib` as a symlink. */
+export function baseEntries(): readonly LayerEntry[] {
+  return [
+    ...busyboxEntries(),
+    ...programs.split(' ').map((name): LayerEntry => ({ name: `bin/${name}`, type: 'symlink', linkname: 'busybox' })),
+    ...['etc/', 'run/', 'usr/', 'usr/lib/', 'var/', 'var/old/', 'home/'].map((name) => ({ name })),
+    { name: 'tmp/', mode: 0o1777 },
+    { name: 'home/web/', uid: 101, gid: 102, mode: 0o750 },
+    { name: 'lib', type: 'symlink', linkname: 'usr/lib', mode: 0o777 },
+    { name: 'var/run', type: 'symlink', linkname: '/run', mode: 0o777 },
+    { name: 'var/old/a', text: 'a' },
+    { name: 'var/old/b', text: 'b' },
+    { name: 'etc/passwd', text: 'root:x:0:0::/root:/bin/sh\nweb:x:101:102::/home/web:/bin/sh\n' },
+    { name: 'etc/group', text: 'root:x:0:\nweb:x:102:\nstaff:x:50:web\n' },
+  ];
+}
+
+/** Writes the image `base`. */
+export async function writeBaseArchive(file: string): Promise<void> {
+  await writeImageArchive(file, [{ name: 'base', layers: [await tarOf(baseEntries())] }]);
+}
+
+export interface BuildResult extends ImageContent {
+  readonly id: string;
+  readonly output: string;
+}
+
+/** A store that has the image `base`. */
+export async function openBuilder(t: Teardown, prefix = 'flotilla, build-') {
+  const directory = mkdtempSync(join(tmpdir(), prefix));
+  const library = openImageLibrary({ directory: join(directory, 'images'), clock: systemClock });
+  t.teardown(async () => {
+    await library.close();
+    await removeTree(directory);
+  });
+  await writeBaseArchive(join(directory, 'base.tar'));
+  await library.load(join(directory, 'base.tar'));
+
+  const newContext = (files: Files): string => {
+    const context = mkdtempSync(join(directory, 'context-'));
+    writeFiles(context, files);
+    return context;
+  };
+
+  type Options = Partial<BuildRequest> & { readonly signal?: AbortSignal; readonly onLine?: (line: string) => void };
+
+  /** @param source the files of the context, or its directory */
+  const buildFrom = async (source: Files | string, options: Options = {}): Promise<BuildResult> => {
+    const { signal = new AbortController().signal, onLine, ...request } = options;
+    const context = typeof source === 'string' ? source : newContext(source);
+    let output = '';
+    const report = (line: string): void => {
+      output += `${line}\n`;
+      onLine?.(line);
+    };
+    const clock = systemClock;
+    const { id } = await build(
+      { context, tags: ['built'], ...request },
+      {
+        library,
+        async provideImage(name) {
+          if (!library.find(name)) await library.pull(name, { signal });
+        },
+        openRunner: () => openBuildSandbox({ clock, report }),
+        report,
+        clock,
+        signal,
+      },
+    ).catch((error: unknown) => {
+      throw Object.assign(error as Error, { output });
+    });
+    return { id, output, ...(await readImage(library.find(id)?.stored.manifest, library.store.blobPath)) };
+  };
+
+  return { directory, library, newContext, build: buildFrom };
+}

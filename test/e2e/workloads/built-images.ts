@@ -1,0 +1,63 @@
+/** From a Dockerfile to a pod that answers, and to its successor after an edit. */
+import { join } from 'node:path';
+import type { Test } from 'tap';
+import { writeBaseArchive, writeFiles } from '../../build/projects.ts';
+import type { Cluster } from '../support/cluster.ts';
+import { apply, serviceUrl, tryFetchText } from '../support/objects.ts';
+import { until } from '../support/until.ts';
+
+export const webDockerfile = `FROM base
+WORKDIR /app
+COPY dependencies .
+RUN mkdir modules && for i in $(busybox seq 500); do cat dependencies >modules/$i; done
+COPY source .
+RUN mkdir public && cat source >public/index.html
+USER web
+CMD ["httpd", "-f", "-p", "8080", "-h", "public"]
+`;
+
+/** Builds the project in `web` of the cluster's directory, and deploys it behind a load balancer. */
+export async function deployFromSource(cluster: Cluster) {
+  const context = join(cluster.directory, 'web');
+  const flotilla = async (...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await cluster.flotilla('image', ...args);
+    if (code !== 0) throw new Error(`flotilla image ${args[0]}: ${stdout}${stderr}`);
+    return stdout;
+  };
+  const build = (source: string): Promise<string> => {
+    writeFiles(context, { source });
+    return flotilla('build', '-t', 'web:dev', 'web');
+  };
+  writeFiles(context, { Dockerfile: webDockerfile, dependencies: 'module\n'.repeat(1000) });
+  await writeBaseArchive(join(cluster.directory, 'base.tar'));
+  await flotilla('load', 'base.tar');
+  await build('first');
+  const [metadata, labels] = [{ name: 'web' }, { app: 'web' }];
+  const readinessProbe = { tcpSocket: { port: 8080 }, periodSeconds: 1 };
+  const spec = { terminationGracePeriodSeconds: 1, containers: [{ name: 'web', image: 'web:dev', readinessProbe }] };
+  const template = { metadata: { labels }, spec };
+  await apply(
+    cluster,
+    { apiVersion: 'apps/v1', kind: 'Deployment', metadata, spec: { selector: { matchLabels: labels }, template } },
+    {
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata,
+      spec: { type: 'LoadBalancer', selector: labels, ports: [{ port: 8080 }] },
+    },
+  );
+  const url = await serviceUrl(cluster);
+  const untilAnswer = (text: string, pauseMs = 200): Promise<void> =>
+    until(`the pod answers "${text}"`, async () => (await tryFetchText(url)) === text, pauseMs);
+  await untilAnswer('first');
+  return { context, build, untilAnswer };
+}
+
+export async function testBuiltImages(t: Test, cluster: Cluster): Promise<void> {
+  const { build, untilAnswer } = await deployFromSource(cluster);
+  t.notMatch(await build('first'), 'restarted', 'the same image rolls nothing');
+  const output = await build('second');
+  t.match(output, /\[3\/5\] RUN mkdir modules .*\n#4 CACHED\n/);
+  t.match(output, `restarted deployment ${cluster.namespace}/web\n`);
+  await untilAnswer('second');
+}
