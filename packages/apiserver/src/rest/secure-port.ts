@@ -12,7 +12,7 @@ import {
   oneHandshake,
 } from '@flotilla/wire';
 import { connectionsTakenOver } from '../http/upgrade.ts';
-import { watchesOverWebSockets } from './websocket.ts';
+import { streamsOverWebSockets } from './websocket.ts';
 
 export interface SecurePortOptions {
   readonly bindAddress: string;
@@ -72,10 +72,10 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
     else options.http2.accept(socket);
   });
   const takeOver = connectionsTakenOver(options.listener, options.isAggregated);
-  const watch = watchesOverWebSockets(options.listener);
+  const stream = streamsOverWebSockets(options.listener);
   const upgrade: UpgradeListener = (request, ...rest) => {
     moveProtocolToken(request.headers);
-    return takeOver(request, ...rest) || watch(request, ...rest);
+    return takeOver(request, ...rest) || stream(request, ...rest);
   };
   listenForUpgrades(server, upgrade, (socket) => {
     server.emit('secureConnection', socket);

@@ -1,5 +1,6 @@
 /**
- * Watches over a WebSocket, one message per event, for clients that cannot read a streamed response (Java's fabric8).
+ * Watches and pod logs over a WebSocket, for clients that cannot read a streamed response (Java's fabric8, browsers). A watch sends
+ * one message per event.
  */
 import type { ServerResponse } from 'node:http';
 import { Writable } from 'node:stream';
@@ -13,13 +14,15 @@ import { type Upgrade, beginRejection } from '../http/upgrade.ts';
 const maxPayload = 1024;
 const lengthBytes = 4;
 const oldWatchPath = /^\/(?:api|apis\/[^/]+)\/[^/]+\/watch\//u;
+const logPath = /^\/api\/v1\/namespaces\/[^/]+\/pods\/[^/]+\/log$/u;
+const base64Protocol = 'base64.binary.k8s.io';
 
-export function watchesOverWebSockets(handler: HttpHandler): UpgradeListener {
+export function streamsOverWebSockets(handler: HttpHandler): UpgradeListener {
   const server = new WebSocketServer({ noServer: true, clientTracking: false, maxPayload });
   return (request, socket, head) => {
     const [path = '', query] = (request.url ?? '').split('?');
     const asksForWatch = oldWatchPath.test(path) || isWatch(new URLSearchParams(query));
-    if (!asksForWebSocket(request) || !asksForWatch) return false;
+    if (!asksForWebSocket(request) || !(asksForWatch || logPath.test(path))) return false;
     socket.on('error', () => socket.destroy());
     handler(request, new WebSocketResponse(server, { request, socket, head }));
     return true;
@@ -38,7 +41,7 @@ class WebSocketResponse extends Writable implements HttpResponse {
   readonly #upgrade: WebSocketUpgrade;
   #webSocket: WebSocket | undefined;
   #rejection: ServerResponse | undefined;
-  #isBinary = false;
+  #content: 'lines' | 'frames' | 'bytes' = 'lines';
   /** The start of an incomplete line. */
   #line: Buffer[] = [];
 
@@ -51,7 +54,8 @@ class WebSocketResponse extends Writable implements HttpResponse {
 
   writeHead(code: number, headers: Readonly<Record<string, string | number | string[]>>): this {
     if (code === 200) {
-      this.#isBinary = headers['content-type'] === protobuf.streamType;
+      if (headers['content-type'] === protobuf.streamType) this.#content = 'frames';
+      else if (String(headers['content-type']).startsWith('text/plain')) this.#content = 'bytes';
       const { request, socket, head } = this.#upgrade;
       this.#server.handleUpgrade(request, socket, head, (webSocket) => {
         webSocket.on('error', () => webSocket.terminate());
@@ -74,11 +78,16 @@ class WebSocketResponse extends Writable implements HttpResponse {
 
   override _write(chunk: Buffer, _encoding: string, done: Done): void {
     if (this.#rejection) return void this.#rejection.write(chunk, done);
-    if (this.#isBinary) this.#sendFrames(chunk);
+    if (this.#content === 'frames') this.#sendFrames(chunk);
+    else if (this.#content === 'bytes') this.#sendBytes(chunk);
     else this.#sendLines(chunk);
-    // Backpressure: a client that does not read pauses the watch.
+    // Backpressure: a client that does not read pauses the stream.
     if ((this.#webSocket?.bufferedAmount ?? 0) < this.writableHighWaterMark) done();
     else this.#upgrade.socket.once('drain', () => done());
+  }
+
+  #sendBytes(chunk: Buffer): void {
+    this.#webSocket?.send(this.#webSocket.protocol === base64Protocol ? chunk.toString('base64') : chunk);
   }
 
   #sendLines(chunk: Buffer): void {

@@ -68,6 +68,16 @@ t.test('a log comes from the kubelet, which is asked with our certificate', asyn
   t.equal(asked.at(-1), 'kube-apiserver-kubelet-client /containerLogs/default/logged/main?timestamps=true&tailLines=5');
 });
 
+t.test('a log comes over a WebSocket too, as bytes or in base64', async (t) => {
+  const read = async (protocol: string): Promise<string> => {
+    const tls = { ...cluster.admin, ca: cluster.authority.ca };
+    const socket = new WebSocket(`wss://${cluster.server.address}${pods}/logged/log`, [protocol], tls);
+    return textOf(createWebSocketStream(socket));
+  };
+  t.equal(await read('binary.k8s.io'), 'one\ntwo\n');
+  t.equal(await read('base64.binary.k8s.io'), btoa('one\ntwo\n'));
+});
+
 t.test('a choice of containers must be made', async (t) => {
   const { code, json } = await client.get(`${pods}/two/log`);
   t.equal(code, 400);
