@@ -170,7 +170,7 @@ export { isFinished, restartsAfter } from './pod/lifecycle.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';
 export { type NamedObjects, namedObjects } from './pod/named-objects.ts';
 export { podResources } from './pod/total-requests.ts';
-export { podTemplateHash } from './pod/template-hash.ts';
+export { podTemplateHash, stableJson } from './pod/template-hash.ts';
 export { podSummary } from './pod/pod-summary.ts';
 export type { PodSummary } from './pod/pod-summary.ts';
 export { decodeProtobuf } from './protobuf/decode.ts';

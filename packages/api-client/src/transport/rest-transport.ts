@@ -3,7 +3,7 @@
  * so a leader holds a plain Lease object (see plain-election.ts). A fence that was acquired over gRPC is sent in custom
  * headers.
  */
-import type { DeleteOptions, KubeObject } from '@flotilla/api';
+import { type DeleteOptions, type KubeObject, objectJson } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
 import { apiErrorOf, asItIs, asObject, badResponse, parseJson } from './json.ts';
@@ -49,7 +49,7 @@ export function restTransport(options: RestTransportOptions): Transport {
     return await call({
       method,
       path,
-      body: { type, text: JSON.stringify(body) },
+      body: { type, text: isRecord(body) ? objectJson(body) : JSON.stringify(body) },
       signal: writeOptions.signal,
       headers: fenceHeaders(writeOptions),
     });

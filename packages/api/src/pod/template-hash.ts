@@ -16,7 +16,7 @@ function fnv1a(text: string): number {
 }
 
 /** JSON with sorted keys; what is undefined is left out. */
-function stableJson(value: unknown): string {
+export function stableJson(value: unknown): string {
   return JSON.stringify(value, (_key, inner: unknown) => {
     if (!isRecord(inner)) return inner;
     return Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -12,6 +12,7 @@ import {
   deepEqual,
   isControlledBy,
   podTemplateHash,
+  stableJson,
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
@@ -52,7 +53,7 @@ export async function revisionHistory<T extends Versioned>(
   const collisionCount = owner.status?.collisionCount ?? 0;
   const data = dataOf(owner.spec.template);
   const latest = all.at(-1);
-  const equal = all.filter((revision) => deepEqual(revision.data, data)).at(-1);
+  const equal = all.filter((revision) => hasData(revision, data)).at(-1);
   if (equal && equal === latest) return { newest: equal, all, collisionCount };
   const revision = (latest?.revision ?? 0) + 1;
   if (equal) {
@@ -97,9 +98,20 @@ function byRevision(a: ControllerRevision, b: ControllerRevision): number {
   return a.revision - b.revision || (a.metadata.name < b.metadata.name ? -1 : 1);
 }
 
-/** A strategic merge patch that puts the template back, as `kubectl rollout undo` sends it. */
-function dataOf(template: PodTemplateSpec): unknown {
-  return { spec: { template: { ...(JSON.parse(JSON.stringify(template)) as object), $patch: 'replace' } } };
+/**
+ * A strategic merge patch that puts the template back, as `kubectl rollout undo` sends it. Its keys are sorted, because Kubernetes'
+ * controllers compare revisions as bytes.
+ */
+export function dataOf(template: PodTemplateSpec): unknown {
+  return JSON.parse(stableJson({ spec: { template: { ...template, $patch: 'replace' } } }));
+}
+
+/** Before 1.34, Kubernetes wrote `creationTimestamp: null` into every template. That is no reason for a rollout. */
+export function hasData(revision: Pick<ControllerRevision, 'data'>, data: unknown): boolean {
+  if (deepEqual(revision.data, data)) return true;
+  const text = JSON.stringify(revision.data ?? null);
+  const current = text.replaceAll(/"creationTimestamp":null,|,?"creationTimestamp":null/gu, '');
+  return current !== text && deepEqual(JSON.parse(current), data);
 }
 
 /** The template that a revision keeps. */
