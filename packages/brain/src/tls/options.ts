@@ -179,7 +179,7 @@ function clientTlsOf(
     ['client-crl-file', crl !== undefined],
     ['client-cert-allowed-hostname', hostnames.length > 0],
   ] as const) {
-    if (isSet && ca === undefined) problems.push(`--${flag} needs --trusted-ca-fileto verify client certificates`);
+    if (isSet && ca === undefined) problems.push(`--${flag} needs --trusted-ca-file to verify client certificates`);
   }
   return pair && { pair, selfSigned: made?.selfSigned, ca, crl, allowed: { commonNames: [], hostnames }, protocol };
 }
