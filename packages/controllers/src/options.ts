@@ -29,12 +29,6 @@ export const controllersOptions = {
     default: true,
     help: 'Run the controllers only while elected; false is safe for a single replica only',
   },
-  'leader-elect-ttl-seconds': {
-    kind: 'integer',
-    help: 'How long after the leader dies another candidate may take over',
-    default: defaults.leaseTtlSeconds,
-    min: 1,
-  },
   'node-monitor-grace-seconds': {
     kind: 'integer',
     help: 'How long a node may miss heartbeats before it is marked unhealthy',

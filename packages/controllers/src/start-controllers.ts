@@ -32,7 +32,7 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
   readonly leaderElection?: {
     /** False: the controllers run at once, and their writes carry no fence. Default: true. */
     readonly isEnabled?: boolean;
-    readonly ttlSeconds?: number;
+    readonly ttlSeconds?: number | undefined;
     /** The election's name, and that of its Lease in kube-system. Default: `kube-controller-manager`. */
     readonly name?: string;
   };

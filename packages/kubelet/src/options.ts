@@ -9,7 +9,7 @@ export const kubeletOptions = {
   config: {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'KubeletConfiguration; flags override it. With it the defaults are --address 0.0.0.0, --healthz-port 10248 and --runtime containerd',
+    help: "KubeletConfiguration; flags override it. With it the defaults are Kubernetes': --address 0.0.0.0, --healthz-port 10248, --runtime containerd, the default route's address as --node-ip, and a self-signed certificate",
   },
   'healthz-port': {
     kind: 'integer',

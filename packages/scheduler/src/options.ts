@@ -22,10 +22,4 @@ export const schedulerOptionTable = {
     default: true,
     help: 'Schedule only while elected, unless --config turns that off; false is safe for a single replica only',
   },
-  'leader-elect-lease-duration': {
-    kind: 'integer',
-    placeholder: 'SECONDS',
-    min: 2,
-    help: 'Time after the leader dies until another may take over. Default: 15, or the value in --config',
-  },
 } as const satisfies OptionTable;

@@ -13,10 +13,10 @@ import { oneHandshake } from '@flotilla/wire';
 import { type DelegatedAccess, anonymousUser } from './delegated-access.ts';
 
 export interface SecureServing {
-  /** Called at the first connection. */
+  /** Called at the first connection, and after a change of the client CA. */
   keyPair(): Promise<KeyPair>;
-  /** PEM: verifies client certificates. Undefined: clients need a token. */
-  readonly clientCa: string | undefined;
+  /** PEM: verifies client certificates. Undefined: clients need a token. Called for each connection. */
+  clientCa(): string | undefined;
   readonly access: DelegatedAccess;
 }
 
@@ -41,10 +41,12 @@ const idleMs = 90_000;
 /** @throws Node's own listen errors, e.g. code `EADDRINUSE` */
 export async function startMetricsServer(options: MetricsServerOptions): Promise<MetricsServer> {
   const { host, port, logger } = options;
-  let http: Promise<Server> | undefined;
+  let http: { readonly clientCa: string | undefined; readonly server: Promise<Server> } | undefined;
   const listener = createServer({ pauseOnConnect: true }, (socket) => {
     socket.on('error', () => socket.destroy());
-    (http ??= httpServer(options)).then(
+    const clientCa = options.secure?.clientCa();
+    if (!http || http.clientCa !== clientCa) http = { clientCa, server: httpServer(options, clientCa) };
+    http.server.then(
       (server) => {
         if (socket.destroyed) return;
         server.emit('connection', socket);
@@ -69,7 +71,7 @@ export async function startMetricsServer(options: MetricsServerOptions): Promise
   };
 }
 
-async function httpServer(options: MetricsServerOptions): Promise<Server> {
+async function httpServer(options: MetricsServerOptions, clientCa: string | undefined): Promise<Server> {
   const handle: RequestListener = (request, response) =>
     void respond(options, request)
       .catch((error: unknown): PlainResponse => ({ code: 500, text: messageOf(error) }))
@@ -82,9 +84,9 @@ async function httpServer(options: MetricsServerOptions): Promise<Server> {
   const tls = {
     cert,
     key,
-    ca: secure.clientCa,
+    ca: clientCa,
     // Without a CA of its own, Node would verify clients against the public ones.
-    requestCert: secure.clientCa !== undefined,
+    requestCert: clientCa !== undefined,
     rejectUnauthorized: false,
     minVersion: 'TLSv1.2',
     secureOptions: oneHandshake,

@@ -8,7 +8,7 @@ import {
   createRenewableClient,
 } from '@flotilla/api-client';
 import { clientMetrics } from '@flotilla/api-client/monitoring';
-import { OperatingError, type OptionTable, endAfter, endAll } from '@flotilla/base';
+import { OperatingError, type OptionTable, type OptionValues, durationMs, endAfter, endAll } from '@flotilla/base';
 import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import type { Metrics } from '@flotilla/base/metrics';
 import { type StartedDaemon, logLevelOption } from './component.ts';
@@ -36,6 +36,22 @@ export const grpcEngineFlag = {
       value === 'grpc-js' || value === 'builtin' ? undefined : `"${value}" is neither grpc-js nor builtin`,
   },
 } as const satisfies OptionTable;
+
+/** For the scheduler and the controller manager. */
+export const leaseDurationFlag = {
+  'leader-elect-lease-duration': {
+    kind: 'string',
+    placeholder: 'DURATION',
+    help: 'Time after the leader dies until another may take over. Default: 15s, unless a --config says otherwise',
+    check: (value: string) =>
+      (durationMs(value) ?? 0) >= 2_000 ? undefined : `"${value}" is not a duration of at least 2s, like 15s`,
+  },
+} as const satisfies OptionTable;
+
+export function leaseSecondsOf(flags: OptionValues<typeof leaseDurationFlag>): number | undefined {
+  const ms = durationMs(flags['leader-elect-lease-duration'] ?? '');
+  return ms === undefined ? undefined : Math.ceil(ms / 1_000);
+}
 
 export interface ClientOptions {
   readonly kubeconfig: string | undefined;

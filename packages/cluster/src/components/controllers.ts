@@ -10,11 +10,24 @@ import {
   startControllers,
 } from '@flotilla/controllers';
 import { metricsPorts } from '../spec.ts';
-import { clientFlags, defaultIdentity, grpcEngineFlag, startWithClient } from './api-client.ts';
+import {
+  clientFlags,
+  defaultIdentity,
+  grpcEngineFlag,
+  leaseDurationFlag,
+  leaseSecondsOf,
+  startWithClient,
+} from './api-client.ts';
 import { type Daemon, logLevelOf } from './component.ts';
 import { monitoringFlags, monitoringOf, readFlag } from './monitoring.ts';
 
-const table = { ...controllersOptions, ...clientFlags, ...grpcEngineFlag, ...monitoringFlags } as const;
+const table = {
+  ...controllersOptions,
+  ...leaseDurationFlag,
+  ...clientFlags,
+  ...grpcEngineFlag,
+  ...monitoringFlags,
+} as const;
 
 export const controllers: Daemon<typeof table> = {
   flags: table,
@@ -41,7 +54,7 @@ export const controllers: Daemon<typeof table> = {
         client,
         identity: flags.identity ?? defaultIdentity(),
         controllers: flags.controllers,
-        leaderElection: { isEnabled: flags['leader-elect'], ttlSeconds: flags['leader-elect-ttl-seconds'] },
+        leaderElection: { isEnabled: flags['leader-elect'], ttlSeconds: leaseSecondsOf(flags) },
         nodeMonitorGraceSeconds: flags['node-monitor-grace-seconds'],
         podEvictionSeconds: flags['pod-eviction-seconds'],
         terminatedPodThreshold: flags['terminated-pod-gc-threshold'],

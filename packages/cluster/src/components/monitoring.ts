@@ -1,7 +1,7 @@
 /** The flags and servers by which scheduler, controller manager, proxy and DNS are monitored. */
 import { readFile } from 'node:fs/promises';
-import { gitVersion } from '@flotilla/api';
-import { type ApiClient, createApiClient } from '@flotilla/api-client';
+import { configMaps, gitVersion } from '@flotilla/api';
+import { type ApiClient, createApiClient, createInformer, nameKey } from '@flotilla/api-client';
 import { type SecureServing, createDelegatedAccess, startMetricsServer } from '@flotilla/api-client/monitoring';
 import {
   type EndStep,
@@ -9,13 +9,13 @@ import {
   OperatingError,
   type OptionTable,
   type OptionValues,
+  createTaskGroup,
   endAfter,
   endAll,
   markHandled,
   messageOf,
   systemClock,
 } from '@flotilla/base';
-import type { KeyPair } from '@flotilla/base/certificate';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
 import {
   type CheckResult,
@@ -27,6 +27,7 @@ import {
   processMetrics,
 } from '@flotilla/base/metrics';
 import type { StartedDaemon } from './component.ts';
+import { selfSignedCertificate } from './self-signed.ts';
 
 const file = (help: string) => ({ kind: 'string', placeholder: 'FILE', help }) as const;
 
@@ -41,7 +42,9 @@ export const monitoringFlags = {
   'bind-address': { kind: 'string', placeholder: 'IP', help: 'Address for --secure-port. Default: 0.0.0.0' },
   'tls-cert-file': file('Serving certificate for --secure-port. Default: a self-signed one'),
   'tls-private-key-file': file('Key of --tls-cert-file'),
-  'client-ca-file': file('CA that verifies client certificates at --secure-port. Default: clients need a token'),
+  'client-ca-file': file(
+    "CA that verifies client certificates at --secure-port. Default: the cluster's with --authentication-kubeconfig, else clients need a token",
+  ),
   'authentication-kubeconfig': file('Kubeconfig for TokenReviews. Default: --kubeconfig'),
   'authorization-kubeconfig': file('Kubeconfig for SubjectAccessReviews. Default: --kubeconfig'),
   'health-address': {
@@ -92,7 +95,7 @@ export function monitoringOf(flags: Flags, usualPort: number): Monitoring {
         const [, host, port] = /^\[?(.+?)\]?:(\d+)$/u.exec(plainAddress ?? '') ?? [];
         if (host !== undefined) await listen(host, Number(port));
         if (securePort !== 0)
-          await listen(bindAddress ?? '0.0.0.0', securePort, await secureServing(flags, client, ends));
+          await listen(bindAddress ?? '0.0.0.0', securePort, await secureServing(flags, { client, logger }, ends));
       } catch (error) {
         return endAfter(error, ends);
       }
@@ -114,35 +117,42 @@ function leaderStatus(election: NonNullable<Monitored['election']>) {
 }
 
 /** @param ends gets the clients to close. @throws OperatingError `INVALID_OPTIONS` */
-async function secureServing(flags: Flags, own: ApiClient, ends: EndStep[]): Promise<SecureServing> {
-  const delegate = async (kubeconfig: string | undefined) => {
-    if (kubeconfig === undefined || kubeconfig === flags.kubeconfig) return createDelegatedAccess(own, systemClock);
+async function secureServing(
+  flags: Flags,
+  { client: own, logger }: Pick<Monitored, 'client' | 'logger'>,
+  ends: EndStep[],
+): Promise<SecureServing> {
+  const clientOf = async (kubeconfig: string | undefined): Promise<ApiClient> => {
+    if (kubeconfig === undefined || kubeconfig === flags.kubeconfig) return own;
     const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
     ends.push(() => client.close());
-    return createDelegatedAccess(client, systemClock);
+    return client;
   };
   const [certificate, key] = [await readFlag(flags, 'tls-cert-file'), await readFlag(flags, 'tls-private-key-file')];
   if ((certificate === undefined) !== (key === undefined)) {
     throw new OperatingError('INVALID_OPTIONS', '--tls-cert-file and --tls-private-key-file must be set together');
   }
-  const { authenticate } = await delegate(flags['authentication-kubeconfig']);
-  const { allows } = await delegate(flags['authorization-kubeconfig']);
+  const authenticator = await clientOf(flags['authentication-kubeconfig']);
+  const { authenticate } = createDelegatedAccess(authenticator, systemClock);
+  const { allows } = createDelegatedAccess(await clientOf(flags['authorization-kubeconfig']), systemClock);
+  const clientCa = await readFlag(flags, 'client-ca-file');
+  const asksCluster = clientCa === undefined && flags['authentication-kubeconfig'] !== undefined;
   return {
-    keyPair: async () => (certificate !== undefined && key !== undefined ? { certificate, key } : selfSigned()),
-    clientCa: await readFlag(flags, 'client-ca-file'),
+    keyPair: async () =>
+      certificate !== undefined && key !== undefined ? { certificate, key } : selfSignedCertificate(),
+    clientCa: asksCluster ? followClientCa(authenticator, logger, ends) : () => clientCa,
     access: { authenticate, allows },
   };
 }
 
-/** Nobody can verify it, so it need not expire. */
-async function selfSigned(): Promise<KeyPair> {
-  const { makeCertificate } = await import('@flotilla/base/certificate');
-  return makeCertificate({
-    subject: { commonName: 'localhost' },
-    purpose: { type: 'self-signed-server', hosts: ['localhost', '127.0.0.1'] },
-    notBefore: new Date('2020-01-01'),
-    notAfter: new Date('2049-01-01'),
-  });
+/** The API server publishes the CA of its clients. kubeadm relies on that: it gives the scheduler no `--client-ca-file`. */
+function followClientCa(client: ApiClient, logger: Logger, ends: EndStep[]): SecureServing['clientCa'] {
+  const [namespace, name] = ['kube-system', 'extension-apiserver-authentication'];
+  const informer = createInformer(client, configMaps, { namespace, fieldSelector: `metadata.name=${name}`, logger });
+  const group = createTaskGroup();
+  informer.start(group);
+  ends.unshift(() => group.close());
+  return () => informer.get(nameKey({ namespace, name }))?.data?.['client-ca-file'];
 }
 
 /** Reads the file that a flag names. @throws OperatingError `INVALID_OPTIONS` */

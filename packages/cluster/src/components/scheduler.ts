@@ -2,13 +2,21 @@ import type { OptionTable } from '@flotilla/base';
 import { defaultConfiguration, readConfiguration, schedulerOptionTable, startScheduler } from '@flotilla/scheduler';
 import { podResourceMetrics, schedulerMetrics } from '@flotilla/scheduler/metrics';
 import { metricsPorts } from '../spec.ts';
-import { clientFlags, defaultIdentity, grpcEngineFlag, startWithClient } from './api-client.ts';
+import {
+  clientFlags,
+  defaultIdentity,
+  grpcEngineFlag,
+  leaseDurationFlag,
+  leaseSecondsOf,
+  startWithClient,
+} from './api-client.ts';
 import { type Daemon, logLevelOf } from './component.ts';
 import { monitoringFlags, monitoringOf } from './monitoring.ts';
 import { tuneForScheduler } from './v8-flags.ts';
 
 const table = {
   ...schedulerOptionTable,
+  ...leaseDurationFlag,
   ...clientFlags,
   ...grpcEngineFlag,
   ...monitoringFlags,
@@ -36,7 +44,7 @@ export const scheduler: Daemon<typeof table> = {
         configuration: flags['leader-elect']
           ? configuration
           : { ...(configuration ?? defaultConfiguration), election: undefined },
-        leaseTtlSeconds: flags['leader-elect-lease-duration'],
+        leaseTtlSeconds: leaseSecondsOf(flags),
         logger: log,
       });
       const election = { name: configuration?.election ?? 'kube-scheduler', isLeader: () => running.isLeader };

@@ -200,7 +200,7 @@ export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<type
     identity: name,
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
     ...monitoringOptions(input, { name, address: machine.address, serving: 'apiserver' }),
-    'leader-elect-lease-duration': spec.timings.electionTtlSeconds,
+    'leader-elect-lease-duration': `${spec.timings.electionTtlSeconds}s`,
   };
   return [{ ...serverClient(spec), name, options }];
 }
@@ -218,7 +218,7 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
     ...monitoringOptions(input, { name, address: machine.address, serving: 'apiserver' }),
     controllers: spec.controllers,
-    'leader-elect-ttl-seconds': spec.timings.electionTtlSeconds,
+    'leader-elect-lease-duration': `${spec.timings.electionTtlSeconds}s`,
     'node-monitor-grace-seconds': spec.timings.monitorGraceSeconds,
     'pod-eviction-seconds': spec.timings.podEvictionSeconds,
     ...(spec.network.podCidr !== undefined && { 'cluster-cidr': [spec.network.podCidr] }),

@@ -1,4 +1,5 @@
 /** The kubelet's `--config`: a KubeletConfiguration, as kubeadm writes it, converted to flags. */
+import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { OperatingError, isRecord, messageOf } from '@flotilla/base';
@@ -49,6 +50,9 @@ const pathFields = /(File|Path|resolvConf)$/u;
 /** A KubeletConfiguration's defaults, where ours differ. */
 const defaultFlags = ['--address=0.0.0.0', '--healthz-port=10248', '--runtime=containerd'];
 
+/** Reserved for documentation (RFC 5737), so only the default route leads there. */
+const unassignedAddress = '203.0.113.254';
+
 export interface KubeletConfig {
   readonly flags: readonly string[];
   /** Fields that are set and have no effect here. */
@@ -72,6 +76,17 @@ export function readKubeletConfig(file: string): KubeletConfig {
   };
   for (const [field, value] of Object.entries(fieldsIn(file))) read(field, value);
   return { flags, unsupported };
+}
+
+/** Kubernetes' kubelet takes the address that has the default route. Empty on a machine without one. */
+export function defaultNodeIpFlags(): Promise<readonly string[]> {
+  const socket = createSocket('udp4');
+  // Connecting sends nothing: it only makes the kernel choose a source address.
+  return new Promise<readonly string[]>((settle) => {
+    socket.once('error', () => settle([]));
+    socket.once('connect', () => settle([`--node-ip=${socket.address().address}`]));
+    socket.connect(9, unassignedAddress);
+  }).finally(() => socket.close());
 }
 
 /** True for a zero value, and for what this kubelet does anyway. */

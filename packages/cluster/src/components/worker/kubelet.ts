@@ -31,6 +31,7 @@ import { readRegistrySettings } from '@flotilla/oci';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
 import { readImageServers } from '../host/image-servers.ts';
+import { selfSignedCertificate } from '../self-signed.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
 import { defaultSandboxCidr, openRuntime } from './kubelet-runtime.ts';
 import { openNodeClient } from './kubelet-client.ts';
@@ -41,11 +42,11 @@ export const kubelet: Daemon<typeof table> = {
   flags: table,
   async configFlags({ config }, { logger }) {
     if (config === undefined) return [];
-    const { readKubeletConfig } = await import('./kubelet-config-file.ts');
+    const { defaultNodeIpFlags, readKubeletConfig } = await import('./kubelet-config-file.ts');
     const { flags, unsupported } = readKubeletConfig(config);
     if (unsupported.length > 0)
       logger().warn('ignoring unsupported fields of --config', { fields: unsupported.join() });
-    return flags;
+    return [...(await defaultNodeIpFlags()), ...flags];
   },
   async start(flags, { logger, clock }) {
     const labels = parseLabels(flags['node-labels']);
@@ -197,12 +198,16 @@ async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly cli
     }
     return '';
   };
-  const asks = flags['rotate-server-certificates'] && flags['tls-cert-file'] === undefined;
-  const tls = {
-    cert: asks ? undefined : await read('tls-cert-file'),
-    key: asks ? undefined : await read('tls-private-key-file'),
-    clientCa: await read('client-ca-file'),
+  const servingPair = async (): Promise<Pick<KubeletTls, 'cert' | 'key'>> => {
+    const isGiven = flags['tls-cert-file'] !== undefined || flags['tls-private-key-file'] !== undefined;
+    if (!isGiven && flags['rotate-server-certificates']) return { cert: undefined, key: undefined };
+    if (isGiven || flags.config === undefined)
+      return { cert: await read('tls-cert-file'), key: await read('tls-private-key-file') };
+    // kubeadm gives its kubelets no serving certificate.
+    const { certificate, key } = await selfSignedCertificate();
+    return { cert: certificate, key };
   };
+  const tls = { ...(await servingPair()), clientCa: await read('client-ca-file') };
   if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
   return tls;
 }
