@@ -1,11 +1,33 @@
 # What Flotilla's components need on kube-apiserver, beyond the roles of the components that they replace.
-# The scheduler needs nothing more. See docs/interchange.md.
+# The scheduler needs nothing more, nor does the DNS server with CoreDNS' ServiceAccount. See docs/interchange.md.
 
-# All controllers act as one user. That user can already create a token for any ServiceAccount.
+# All controllers act as one user, which gets the sum of the roles system:controller:*. Guard its credentials as an administrator's:
+# like kube-controller-manager's, they are enough to become one.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: 'flotilla:controllers' }
+rules:
+  # The garbage collector and the namespace controller.
+  - { verbs: [get, list, watch, update, patch, delete], apiGroups: ['*'], resources: ['*'] }
+  - verbs: [create]
+    apiGroups: ['']
+    resources: [configmaps, endpoints, persistentvolumeclaims, persistentvolumes, pods, pods/eviction]
+  - { verbs: [create], apiGroups: [apps], resources: [controllerrevisions, replicasets] }
+  - { verbs: [create], apiGroups: [batch], resources: [jobs] }
+  - { verbs: [create], apiGroups: [discovery.k8s.io], resources: [endpointslices] }
+  - { verbs: [create], apiGroups: [resource.k8s.io], resources: [resourceclaims] }
+  - { verbs: [create], apiGroups: [storage.k8s.io], resources: [volumeattachments] }
+  - { verbs: [escalate], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles] }
+  - verbs: [approve]
+    apiGroups: [certificates.k8s.io]
+    resources: [signers]
+    resourceNames: [kubernetes.io/kube-apiserver-client-kubelet]
+  - { verbs: [sign], apiGroups: [certificates.k8s.io], resources: [signers], resourceNames: ['kubernetes.io/*'] }
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: { name: 'flotilla:controllers' }
-roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cluster-admin }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:controllers' }
 subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'system:kube-controller-manager' }]
 ---
 # The proxy also enforces NetworkPolicies.
@@ -21,20 +43,6 @@ kind: ClusterRoleBinding
 metadata: { name: 'flotilla:kube-proxy' }
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:kube-proxy' }
 subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'system:kube-proxy' }]
----
-# The DNS server.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata: { name: 'flotilla:kube-dns' }
-rules:
-  - { verbs: [list, watch], apiGroups: [''], resources: [namespaces, services] }
-  - { verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices] }
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata: { name: 'flotilla:kube-dns' }
-roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:kube-dns' }
-subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'system:kube-dns' }]
 ---
 # A kubelet that routes to other nodes' pods (--pod-routes).
 apiVersion: rbac.authorization.k8s.io/v1

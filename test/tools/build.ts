@@ -45,6 +45,7 @@ function createEnvironment(manifest: string, directory: string, finalPath: strin
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
   kubernetes: createEnvironment,
+  'add-ons': createEnvironment,
   mongodb: createEnvironment,
   'python-kubernetes': (manifest, directory) => {
     const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];

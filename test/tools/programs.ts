@@ -28,6 +28,7 @@ export type GoProgram = keyof typeof goPackages;
 export const libraryManifests = {
   buildah: 'buildah/environment.yml',
   kubernetes: 'kubernetes/environment.yml',
+  'add-ons': 'add-ons/environment.yml',
   mongodb: 'mongodb/environment.yml',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',

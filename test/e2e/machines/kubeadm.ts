@@ -1,12 +1,11 @@
 /** The real kubeadm and the real kubelet against a cluster of `flotilla init`. */
 import { X509Certificate, createPublicKey } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
-import { nodes, pods } from '@flotilla/api';
-import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { pods } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
 import { signCertificate } from '@flotilla/base/certificate-signing';
 import type { Test } from 'tap';
-import type { Daemon } from '../../hosts/commands.ts';
+import { joinWorker } from '../../control-plane/worker.ts';
 import { busyboxImage } from '../../hosts/containers.ts';
 import type { Host } from '../../hosts/host.ts';
 import type { Hosts } from '../../hosts/hosts.ts';
@@ -19,7 +18,6 @@ interface KubeadmCluster {
   readonly api: ApiClient;
 }
 
-const kubeletScript = fileURLToPath(new URL('../../../test/e2e/machines/real-kubelet.sh', import.meta.url));
 const clientPair = '/var/lib/kubelet/pki/kubelet-client-current.pem';
 
 const asAdmin = (server: Host, program: string, words: string): Promise<string> =>
@@ -41,28 +39,8 @@ export async function testKubeadmTokens(t: Test, server: Host): Promise<void> {
 
 /** Adds a host with containerd and the real kubelet, by `kubeadm join`. */
 export async function joinRealKubelet({ hosts, server, api }: KubeadmCluster, name: string) {
-  const worker = await hosts.add(name);
-  await hosts.startContainerd(worker);
-  const startKubelet = (): Daemon => worker.start(['sh', kubeletScript, kubernetesProgram('kubelet')]);
-  let kubelet = startKubelet();
-  const command = await asAdmin(server, 'kubeadm', 'token create --print-join-command');
-  // The checks are about the machine: systemd, kernel modules, swap.
-  const joined = await worker.sh(
-    `${command.replace('kubeadm', '"$1"')} --ignore-preflight-errors=all`,
-    kubernetesProgram('kubeadm'),
-  );
-
-  const podCidr = async () => (await unlessNotFound(api.resource(nodes).get({ name })))?.spec.podCIDR;
-  await until('the node has a pod CIDR', async () => (await podCidr()) !== undefined);
-  const plugins = [{ type: 'ptp', ipam: { type: 'host-local', subnet: await podCidr() } }];
-  const network = JSON.stringify({ cniVersion: '0.4.0', name: 'pods', plugins });
-  await worker.sh('mkdir -p /etc/cni/net.d; echo "$1" >/etc/cni/net.d/10-pods.conflist', network);
-  const restart = async (meanwhile: () => Promise<unknown>): Promise<void> => {
-    await kubelet.stop();
-    await meanwhile();
-    kubelet = startKubelet();
-  };
-  return { host: worker, joined, restart };
+  const joinCommand = await asAdmin(server, 'kubeadm', 'token create --print-join-command');
+  return joinWorker({ hosts, api, joinCommand, name, kubelet: 'real' });
 }
 
 export async function testKubeadmJoin(t: Test, cluster: KubeadmCluster): Promise<void> {

@@ -1,0 +1,123 @@
+/** A cluster of two test hosts, set up by kubeadm: a control plane and one worker. A cell says who makes each part. */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { Test } from 'tap';
+import {
+  type ControlPlane,
+  type Maker,
+  type Part,
+  adminKubeconfig,
+  startControlPlane,
+} from '../control-plane/control-plane.ts';
+import { kubeadmConfig, podCidr } from '../control-plane/kubeadm-files.ts';
+import { type Worker, joinWorker } from '../control-plane/worker.ts';
+import type { Daemon } from '../hosts/commands.ts';
+import { kubernetesProgram } from '../tools/programs.ts';
+import type { Cell } from './cells.ts';
+import { startDns, startIngress, startProxy } from './network-parts.ts';
+
+export interface MixedCluster {
+  readonly cell: Cell;
+  readonly plane: ControlPlane;
+  readonly worker: Worker;
+  /** The proxy, the DNS server and the ingress controller. */
+  readonly network: Record<string, Daemon>;
+  /** Runs a script on the control plane's host, where `kubectl` and `kubeadm` act as the administrator. */
+  readonly sh: (script: string, ...args: readonly string[]) => Promise<string>;
+}
+
+export const workerName = 'worker';
+
+const auditLog = '/var/log/audit.json';
+const auditPolicy = {
+  apiVersion: 'audit.k8s.io/v1',
+  kind: 'Policy',
+  omitStages: ['RequestReceived', 'ResponseStarted'],
+  rules: [{ level: 'Metadata' }],
+};
+
+/** The path of a file of the repository. */
+export const repositoryFile = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
+
+export const rightsManifest = repositoryFile('examples/rights-on-kubernetes.yaml');
+
+/** With the default Lease, a leader exits when the machine stalls for 10 s. */
+export function flagsOf(part: Part, maker: Maker): readonly string[] {
+  if (part === 'store') return [];
+  if (part === 'apiserver') return ['--audit-policy-file=/etc/audit.json', `--audit-log-path=${auditLog}`];
+  const duration = '--leader-elect-lease-duration=300s';
+  if (maker === 'flotilla') return [duration];
+  return [duration, '--leader-elect-renew-deadline=200s', '--leader-elect-retry-period=5s'];
+}
+
+export async function startMixedCluster(t: Test, cell: Cell): Promise<MixedCluster> {
+  const plane = await startControlPlane(t, { store: cell.store });
+  const { hosts, host, api } = plane;
+  const start = (part: Part): Promise<Daemon> => plane.start(part, cell[part], flagsOf(part, cell[part]));
+  const sh: MixedCluster['sh'] = (script, ...args) =>
+    host.sh(`export PATH=${kubernetesProgram('')}:$PATH KUBECONFIG=${adminKubeconfig}\n${script}`, ...args);
+  writeFileSync(host.path('/etc/audit.json'), JSON.stringify(auditPolicy));
+  await start('apiserver');
+  await sh(
+    `for phase in "upload-config kubeadm" "upload-config kubelet" bootstrap-token; do
+      kubeadm init phase $phase --config "$1" --kubeconfig $KUBECONFIG
+    done
+    kubectl create clusterrolebinding kubeadm:cluster-admins --clusterrole cluster-admin --group kubeadm:cluster-admins
+    kubectl apply -f "$2"`,
+    kubeadmConfig,
+    rightsManifest,
+  );
+  const joinCommand = await sh('kubeadm token create --print-join-command');
+  await Promise.all([start('controllers'), start('scheduler'), hosts.busyboxArchive()]);
+  const worker = await joinWorker({ hosts, api, joinCommand, name: workerName, kubelet: cell.kubelet });
+  await host.sh('ip route add "$1" via "$2"', podCidr, worker.host.address);
+
+  const cluster: MixedCluster = { cell, plane, worker, network: {}, sh };
+  t.teardown(() => keepLogs(t, cluster));
+  cluster.network['proxy'] = await startProxy(cluster, cell.proxy);
+  if (cell.dns) cluster.network['dns'] = await startDns(cluster, cell.dns);
+  if (cell.ingress) cluster.network['ingress'] = await startIngress(cluster, cell.ingress);
+  return cluster;
+}
+
+export function daemonsOf({ plane, worker, network }: MixedCluster): readonly (readonly [string, Daemon])[] {
+  return Object.entries({ ...plane.daemons, kubelet: worker.kubelet, ...network });
+}
+
+interface AuditEvent {
+  readonly verb: string;
+  readonly requestURI: string;
+  readonly user: { readonly username?: string };
+  readonly responseStatus?: { readonly code?: number; readonly message?: string };
+  readonly annotations?: Readonly<Record<string, string>>;
+}
+
+/**
+ * The requests of components that RBAC has refused. Left out are nodes, because the Node authorizer refuses what a pod needs until it has
+ * seen the pod; kubeadm's requests for what may be absent; and the gRPC calls by which our components recognize kube-apiserver.
+ */
+export function forbiddenRequests({ plane }: MixedCluster): readonly string[] {
+  const lines = readFileSync(plane.host.path(auditLog), 'utf8').split('\n').slice(0, -1);
+  const requests = lines
+    .map((line) => JSON.parse(line) as AuditEvent)
+    .filter(({ annotations }) => annotations?.['authorization.k8s.io/decision'] === 'forbid')
+    .filter(({ user }) => !/^system:(node:|bootstrap:|anonymous$)/.test(user.username ?? ''))
+    .filter(({ requestURI }) => !requestURI.startsWith('/flotilla.v1.'))
+    .map(({ user, verb, requestURI }) => `${user.username}: ${verb} ${requestURI.replace(/\?.*/, '')}`);
+  return [...new Set(requests)];
+}
+
+/** `LOGS=DIRECTORY` keeps all logs. Else a failing test shows their ends. */
+function keepLogs(t: Test, cluster: MixedCluster): void {
+  const logs = daemonsOf(cluster).map(([name, daemon]) => [name, daemon.output()] as const);
+  const root = process.env['LOGS'];
+  if (root === undefined) {
+    if (!t.passing()) for (const [name, text] of logs) console.error(`--- ${name}\n${text.slice(-2000)}`);
+    return;
+  }
+  const directory = join(root, t.name.replaceAll(/\W+/g, '-'));
+  mkdirSync(directory, { recursive: true });
+  for (const [name, text] of logs) writeFileSync(join(directory, `${name}.log`), text);
+  writeFileSync(join(directory, 'audit.json'), readFileSync(cluster.plane.host.path(auditLog)));
+}

@@ -1,0 +1,92 @@
+/** Our scheduler and controllers take turns with the real ones, under the same Leases and users, on both API servers. */
+import { writeFileSync } from 'node:fs';
+import { deployments, leases, nodes, pods } from '@flotilla/api';
+import type { Test } from 'tap';
+import { type ControlPlane, type Maker, adminKubeconfig, startControlPlane } from '../control-plane/control-plane.ts';
+import { until } from '../e2e/support/until.ts';
+import type { Daemon } from '../hosts/commands.ts';
+import { kubernetesProgram } from '../tools/programs.ts';
+import { rightsManifest } from './cluster.ts';
+
+const leaseSeconds = 30;
+const elections = [
+  { part: 'controllers', lease: 'kube-controller-manager', ports: { real: 10_257, flotilla: 11_257 } },
+  { part: 'scheduler', lease: 'kube-scheduler', ports: { real: 10_259, flotilla: 11_259 } },
+] as const;
+
+function startPair(plane: ControlPlane, maker: Maker): Promise<readonly Daemon[]> {
+  const timings = [
+    `--leader-elect-lease-duration=${leaseSeconds}s`,
+    ...(maker === 'real' ? ['--leader-elect-renew-deadline=25s'] : []),
+  ];
+  return Promise.all(
+    elections.map(({ part, ports }) => plane.start(part, maker, [...timings, `--secure-port=${ports[maker]}`])),
+  );
+}
+
+/** Counts the processes of a maker whose metrics say that they lead. */
+async function leadersOf({ host }: ControlPlane, maker: Maker): Promise<number> {
+  const scrape = 'curl --silent --fail --insecure --cert /etc/admin.pem "https://127.0.0.1:$1/metrics"';
+  const pages = await Promise.all(elections.map(({ ports }) => host.sh(scrape, String(ports[maker]))));
+  return pages.filter((page) => /^leader_election_master_status\S+ 1$/m.test(page)).length;
+}
+
+async function readLeases({ api }: ControlPlane) {
+  const read = (name: string) => api.resource(leases).get({ namespace: 'kube-system', name });
+  return (await Promise.all(elections.map(({ lease }) => read(lease)))).map(({ spec }) => spec);
+}
+
+/** A Deployment gets a pod, and the pod a node. */
+async function untilWorkIsDone({ api }: ControlPlane, name: string): Promise<void> {
+  const labels = { app: name };
+  const spec = { containers: [{ name: 'c', image: 'none' }], tolerations: [{ operator: 'Exists' }] };
+  await api.resource(deployments).create({
+    apiVersion: 'apps/v1',
+    kind: 'Deployment',
+    metadata: { namespace: 'default', name },
+    spec: { selector: { matchLabels: labels }, strategy: {}, template: { metadata: { labels }, spec } },
+  });
+  const selection = { labelSelector: `app=${name}`, fieldSelector: 'spec.nodeName=n1' };
+  await until(
+    `${name} has a pod on a node`,
+    async () => (await api.resource(pods).list(selection)).items.length > 0,
+    500,
+  );
+}
+
+/** Starts the pair of `maker` beside the leaders, sees that it stands by, and kills the leaders. */
+async function handOver(t: Test, plane: ControlPlane, leaders: readonly Daemon[], maker: Maker) {
+  const holders = (await readLeases(plane)).map((lease) => lease?.holderIdentity);
+  const standbys = await startPair(plane, maker);
+  const outlastedMs = Date.now() + 1_500 * leaseSeconds;
+  await t.resolves(untilWorkIsDone(plane, `before-${maker}`), `the leaders work while ${maker} stands by`);
+  const hasOutlasted = async (): Promise<boolean> =>
+    (await readLeases(plane)).every((lease) => Date.parse(lease?.renewTime ?? '') > outlastedMs);
+  await until('the Leases have been renewed for longer than their duration', hasOutlasted, 1_000);
+  const present = (await readLeases(plane)).map((lease) => lease?.holderIdentity);
+  t.same(present, holders, `${maker} respects the live Leases`);
+  t.equal(await leadersOf(plane, maker), 0);
+  t.notOk(
+    [...leaders, ...standbys].some((daemon) => daemon.hasExited()),
+    'nobody has exited',
+  );
+
+  await Promise.all(leaders.map((daemon) => daemon.stop('SIGKILL')));
+  await until(`${maker} leads`, async () => (await leadersOf(plane, maker)) === elections.length, 1_000);
+  await t.resolves(untilWorkIsDone(plane, `after-${maker}`), `${maker} takes over`);
+  return standbys;
+}
+
+export async function takeTurns(t: Test, apiserver: Maker): Promise<void> {
+  const plane = await startControlPlane(t, { store: apiserver, apiserver });
+  const { host, api, tls } = plane;
+  writeFileSync(host.path('/etc/admin.pem'), tls.cert + tls.key);
+  await host.sh('"$1" --kubeconfig "$2" apply -f "$3"', kubernetesProgram('kubectl'), adminKubeconfig, rightsManifest);
+  const status = { capacity: { pods: '10' } };
+  await api.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, spec: {}, status });
+
+  const real = await startPair(plane, 'real');
+  await untilWorkIsDone(plane, 'first');
+  const ours = await handOver(t, plane, real, 'flotilla');
+  await handOver(t, plane, ours, 'real');
+}

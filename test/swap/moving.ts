@@ -1,0 +1,154 @@
+/** The control plane of a running cluster moves in and out part by part, as docs/interchange.md says. No pod is replaced. */
+import { isDeepStrictEqual } from 'node:util';
+import { type KubeObject, daemonSets, deployments, leases, replicaSets, statefulSets } from '@flotilla/api';
+import { type ResourceType, discoverResources, unlessNotFound } from '@flotilla/api-client';
+import type { Test } from 'tap';
+import { type Maker, untilHealthy } from '../control-plane/control-plane.ts';
+import { staticContainer } from '../control-plane/kubeadm-files.ts';
+import { until } from '../e2e/support/until.ts';
+import { allOurs, allReal, withoutAddOns } from './cells.ts';
+import { type MixedCluster, flagsOf, startMixedCluster } from './cluster.ts';
+import { startProxy } from './network-parts.ts';
+import { checkRevisions, checkTraffic, checksOf, deploy, namespace, podsOf, remove, roll } from './workload.ts';
+
+const pki = '/etc/kubernetes/pki/etcd';
+const etcdctl = [
+  'etcdctl',
+  '--endpoints=https://127.0.0.1:2379',
+  `--cacert=${pki}/ca.crt`,
+  `--cert=${pki}/healthcheck-client.crt`,
+  `--key=${pki}/healthcheck-client.key`,
+];
+const newDataDirectory = '--data-dir=/var/lib/moved';
+
+async function restoreSnapshot({ plane: { host } }: MixedCluster): Promise<void> {
+  const flags = staticContainer(host, 'etcd').command?.slice(1) ?? [];
+  await host.sh(`${etcdctl.join(' ')} snapshot save /var/lib/etcd.db`);
+  await host.sh('flotilla brain restore /var/lib/etcd.db "$@"', ...flags, newDataDirectory);
+}
+
+async function mirror({ plane: { host } }: MixedCluster): Promise<void> {
+  const url = 'http://127.0.0.1:12379';
+  const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
+  const etcd = host.start(['etcd', newDataDirectory, ...urls, '--listen-peer-urls=http://127.0.0.1:12380']);
+  await untilHealthy(host, etcd, `${url}/health`);
+  const copying = host.start([...etcdctl, 'make-mirror', '--prefix=/registry/', url]);
+  const keysIn = (command: string): Promise<string> => host.sh(`${command} get --prefix /registry/ --keys-only`);
+  const hasAll = async () => (await keysIn(`etcdctl --endpoints=${url}`)) === (await keysIn(etcdctl.join(' ')));
+  await until('both stores have the same keys', hasAll, 500);
+  await copying.stop();
+  await etcd.stop();
+}
+
+/** Go writes some absent fields as `null` or `{}`. */
+function withoutEmpty(object: KubeObject): KubeObject {
+  const isEmpty = (value: unknown): boolean => typeof value === 'object' && Object.keys(value ?? {}).length === 0;
+  return JSON.parse(JSON.stringify(object), (_, value: unknown) => (isEmpty(value) ? undefined : value)) as KubeObject;
+}
+
+/** All stored objects by their UIDs. Leases and Events come and go. */
+async function inventory({ plane: { api } }: MixedCluster): Promise<ReadonlyMap<string, KubeObject>> {
+  const objects = new Map<string, KubeObject>();
+  for (const type of (await discoverResources(api)).resources) {
+    if (!type.verbs.includes('watch') || ['leases', 'events'].includes(type.plural)) continue;
+    for (const object of (await api.resource(type).list()).items)
+      objects.set(object.metadata.uid ?? '', withoutEmpty({ ...object, apiVersion: type.version, kind: type.kind }));
+  }
+  return objects;
+}
+
+/** An API server rewrites its default objects at its start, and makes the APIServices of its own groups anew. */
+async function replaceApiServer(t: Test, cluster: MixedCluster, maker: Maker): Promise<void> {
+  const { plane } = cluster;
+  const before = [...(await inventory(cluster))].filter(([, { kind }]) => kind !== 'APIService');
+  await plane.daemons.apiserver?.stop('SIGKILL');
+  await plane.start('apiserver', maker, flagsOf('apiserver', maker));
+  const after = await inventory(cluster);
+  const missing = before.filter(([uid]) => !after.has(uid)).map(([, { kind, metadata }]) => `${kind} ${metadata.name}`);
+  t.same(missing, [], `all ${before.length} objects are there`);
+  const kept = before.filter(
+    ([uid, { metadata }]) => after.get(uid)?.metadata.resourceVersion === metadata.resourceVersion,
+  );
+  t.ok(kept.length > before.length / 2, `${kept.length} have not been written since`);
+  const different = kept.filter(([uid, object]) => !isDeepStrictEqual(after.get(uid), object));
+  t.strictSame(
+    different.map(([uid]) => after.get(uid)),
+    different.map(([, object]) => object),
+    'both API servers read them alike',
+  );
+}
+
+async function replaceStore(cluster: MixedCluster, maker: Maker, apiserver: Maker): Promise<void> {
+  const { plane } = cluster;
+  await plane.daemons.apiserver?.stop('SIGKILL');
+  await (maker === 'flotilla' ? restoreSnapshot(cluster) : mirror(cluster));
+  await plane.daemons.store?.stop();
+  await plane.start('store', maker, [newDataDirectory]);
+  await plane.start('apiserver', apiserver, flagsOf('apiserver', apiserver));
+}
+
+/** Deleting the Lease spares the successor the wait. */
+async function replaceLeaders({ plane }: MixedCluster, maker: Maker): Promise<void> {
+  for (const [part, name] of [
+    ['controllers', 'kube-controller-manager'],
+    ['scheduler', 'kube-scheduler'],
+  ] as const) {
+    await plane.daemons[part]?.stop();
+    await unlessNotFound(plane.api.resource(leases).delete({ namespace: 'kube-system', name }));
+    await plane.start(part, maker, flagsOf(part, maker));
+  }
+}
+
+async function podStates(cluster: MixedCluster): Promise<readonly unknown[]> {
+  const all = (await Promise.all(['web', 'db', 'agent'].map((app) => podsOf(cluster, app)))).flat();
+  return all.map(({ metadata, status }) => [
+    metadata.name,
+    metadata.deletionTimestamp,
+    status?.containerStatuses?.[0]?.containerID,
+  ]);
+}
+
+type Workload = KubeObject & { readonly status?: { readonly observedGeneration?: number | undefined } | undefined };
+
+/** Waits until the controllers have seen a change that replaces no pod. */
+async function untilAdopted(t: Test, cluster: MixedCluster): Promise<void> {
+  const workloads: Record<string, ResourceType<Workload>> = { web: deployments, db: statefulSets, agent: daemonSets };
+  for (const [name, type] of Object.entries(workloads)) {
+    const patch = { type: 'application/merge-patch+json', body: { spec: { minReadySeconds: 1 } } } as const;
+    const { metadata } = await cluster.plane.api.resource(type).patch({ namespace, name }, patch);
+    const isObserved = ({ status }: Workload): boolean => status?.observedGeneration === metadata.generation;
+    await checksOf(t, cluster).has(`the new controller has the ${type.kind}`, type, name, isObserved);
+  }
+}
+
+async function moveIn(t: Test, cluster: MixedCluster): Promise<void> {
+  await replaceStore(cluster, 'flotilla', 'real');
+  await replaceApiServer(t, cluster, 'flotilla');
+  await replaceLeaders(cluster, 'flotilla');
+}
+
+async function moveOut(t: Test, cluster: MixedCluster): Promise<void> {
+  const { cell, worker, network } = cluster;
+  await replaceApiServer(t, cluster, 'real');
+  // The revisions begin anew, so every client must be restarted.
+  await worker.restart(async () => {
+    await network['proxy']?.stop();
+    await replaceStore(cluster, 'real', 'real');
+    await replaceLeaders(cluster, 'real');
+    network['proxy'] = await startProxy(cluster, cell.proxy);
+  });
+}
+
+export async function move(t: Test, direction: 'in' | 'out'): Promise<void> {
+  const cluster = await startMixedCluster(t, { ...(direction === 'in' ? allReal : allOurs), ...withoutAddOns });
+  await deploy(t, cluster);
+  const before = await podStates(cluster);
+  await (direction === 'in' ? moveIn : moveOut)(t, cluster);
+  await untilAdopted(t, cluster);
+  await checkRevisions(t, cluster);
+  t.equal((await cluster.plane.api.resource(replicaSets).list({ namespace })).items.length, 1, 'one ReplicaSet');
+  await checkTraffic(t, cluster);
+  t.same(await podStates(cluster), before, 'no pod has been replaced or restarted');
+  await roll(t, cluster, 'moved');
+  await remove(t, cluster);
+}

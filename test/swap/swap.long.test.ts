@@ -1,0 +1,36 @@
+/** The swap matrix: clusters of our parts and Kubernetes' run a workload. `TAP_GREP=/real-kubelet/` chooses cells. */
+import { sized } from '@flotilla/base/test/support/test-run';
+import t from 'tap';
+import { controlPlaneMissing } from '../control-plane/control-plane.ts';
+import { skipWithout } from '../tools/programs.ts';
+import { allCells, ciCells } from './cells.ts';
+import { forbiddenRequests, startMixedCluster } from './cluster.ts';
+import { takeTurns } from './leases.ts';
+import { move } from './moving.ts';
+import { checkStreams } from './streams.ts';
+import { checkRevisions, checkTraffic, deploy, podsOf, remove, roll } from './workload.ts';
+
+const skip = controlPlaneMissing();
+
+for (const [name, cell] of Object.entries(sized({ small: ciCells, full: allCells }))) {
+  const needsAddOns = cell.dns === 'real' || cell.ingress === 'real';
+  void t.test(name, { skip: skip || (needsAddOns && skipWithout('add-ons')) }, async (t) => {
+    const cluster = await startMixedCluster(t, cell);
+    await deploy(t, cluster);
+    await roll(t, cluster, 'second');
+    await checkTraffic(t, cluster);
+    const podOf = async (app: string): Promise<string> => (await podsOf(cluster, app))[0]?.metadata.name ?? '';
+    await checkStreams(t, cluster, { web: await podOf('web'), agent: await podOf('agent') });
+    await checkRevisions(t, cluster);
+    await remove(t, cluster);
+    t.same(forbiddenRequests(cluster), [], 'no component lacks a right');
+    t.comment(`CPU: ${(cluster.plane.host.cpuSeconds() + cluster.worker.host.cpuSeconds()).toFixed(1)} s`);
+  });
+}
+
+if (sized({ small: false, full: true })) {
+  void t.test('leases-on-real', { skip }, (t) => takeTurns(t, 'real'));
+  void t.test('leases-on-ours', { skip }, (t) => takeTurns(t, 'flotilla'));
+  void t.test('move-in', { skip }, (t) => move(t, 'in'));
+  void t.test('move-out', { skip }, (t) => move(t, 'out'));
+}
