@@ -48,7 +48,7 @@ t.test('a service that asks for another address gets it, if the address is in th
   const cluster = await startCluster();
   await cluster.startControllers({ cloud: localCloud('127.12.0.0/16') });
   await create(cluster, 'web');
-  for (const loadBalancerIP of ['127.12.3.4', '127.0.0.1']) {
+  for (const loadBalancerIP of ['127.12.3.4', '127.0.0.2']) {
     await cluster.run(500);
     const patch = { type: 'application/merge-patch+json', body: { spec: { loadBalancerIP } } } as const;
     await cluster.client.resource(services).patch({ namespace: 'default', name: 'web' }, patch);
