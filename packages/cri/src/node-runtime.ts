@@ -21,7 +21,10 @@ export interface NodeRuntime {
   readonly images: ImageService | undefined;
   /** True if a container with `hostImage` can run this program. A runtime without `hostImage` omits this method. */
   hasProgram?(program: string): boolean;
-  /** True if image volumes are supported. Default: a pod with one is rejected. */
+  /**
+   * True if it reads images itself: it mounts image volumes, fills volumes from an image, and reports a HEALTHCHECK.
+   * Default: a pod with an image volume is rejected.
+   */
   readonly mountsImages?: boolean;
   /** True if the machine's mount at this path has not propagated to the runtime. Default: it shares the machine's mounts. */
   missesMount?(path: string): boolean;

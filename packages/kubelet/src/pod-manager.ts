@@ -21,6 +21,7 @@ import type { SharedImages } from './container/shared-images.ts';
 import type { NodeDescription } from './node/node-description.ts';
 import type { RecordPodEvent } from './pod/pod-events.ts';
 import { hookRunner } from './probe/check.ts';
+import { imageAnnotations } from './pod/docker-annotations.ts';
 import { createProber } from './probe/prober.ts';
 import { createMirrorPods } from './static-pods/mirror-pods.ts';
 import { followStaticPods } from './static-pods/static-pods.ts';
@@ -75,6 +76,7 @@ export interface PodManager {
 export function createPodManager(options: PodManagerOptions): PodManager {
   const { nodeRuntime, client, node, podsDirectory, logsDirectory, admission, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, stats, fileOwners, plainProcesses, ignores, rejects } = nodeRuntime;
+  const ignoredAnnotations = nodeRuntime.mountsImages === true ? [] : imageAnnotations;
   const { nodeName } = node;
   const { csi } = options;
 
@@ -126,7 +128,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       recordEvent,
       portClashes: clashesOf,
     });
-    const fieldChecks = createFieldChecks({ ignores, rejects, recordEvent });
+    const fieldChecks = createFieldChecks({ ignores, rejects, ignoredAnnotations, recordEvent });
     const steps = { fieldChecks, volumes, startSandbox, startContainer, resizer, stops };
     const sync = createContainerSync(steps, {
       runtime,

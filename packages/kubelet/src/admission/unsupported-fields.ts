@@ -22,15 +22,21 @@ export interface FieldChecksOptions {
   /** Fields qualified by their struct, e.g. `SecurityContext.privileged`. */
   readonly ignores: readonly string[];
   readonly rejects: readonly string[];
+  /** Default: none. */
+  readonly ignoredAnnotations?: readonly string[];
   readonly recordEvent: RecordPodEvent;
 }
 
-export function createFieldChecks({ ignores, rejects, recordEvent }: FieldChecksOptions): FieldChecks {
+export function createFieldChecks(options: FieldChecksOptions): FieldChecks {
+  const { ignores, rejects, ignoredAnnotations = [], recordEvent } = options;
   const reportedFields = new Set<string>();
   const reportedRejections = new Set<string>();
   return {
     warnAboutIgnored(pod) {
-      const fields = usedFields(pod, ignores).filter((field) => !reportedFields.has(field));
+      const annotations = ignoredAnnotations
+        .filter((key) => pod.metadata.annotations?.[key] !== undefined)
+        .map((key) => `metadata.annotations[${key}]`);
+      const fields = [...usedFields(pod, ignores), ...annotations].filter((field) => !reportedFields.has(field));
       if (fields.length === 0) return;
       for (const field of fields) reportedFields.add(field);
       const message = `The container runtime does not fully support these fields: ${fields.join(', ')}`;

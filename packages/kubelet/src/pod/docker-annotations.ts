@@ -3,6 +3,9 @@ import { type Container, type Pod, type Probes, dockerAnnotations, healthcheckPr
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { Image } from '@flotilla/cri';
 
+/** These need a runtime that reads images itself. */
+export const imageAnnotations: readonly string[] = [dockerAnnotations.healthcheck, dockerAnnotations.fillVolumes];
+
 function listOf({ metadata }: Pod, annotation: string): readonly string[] {
   return metadata.annotations?.[annotation]?.split(',') ?? [];
 }

@@ -140,7 +140,8 @@ t.test('probes hold back, make ready and restart', async (t) => {
     containers: [
       main(sh('sleep 3600'), {
         startupProbe: { exec: { command: sh('true') }, periodSeconds: 1 },
-        readinessProbe: { exec: { command: ['test', '-e', gate] }, periodSeconds: 1, failureThreshold: 1 },
+        readinessProbe: { exec: { command: ['test', '-e', '$(GATE)'] }, periodSeconds: 1, failureThreshold: 1 },
+        env: [{ name: 'GATE', value: gate }],
       }),
     ],
   });
