@@ -135,7 +135,7 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
     discover: () =>
       Promise.resolve([
         groupDiscoveryList(builtinKinds.kinds, 'core'),
-        groupDiscoveryList(builtinKinds.kinds, 'named'),
+        groupDiscoveryList([...builtinKinds.kinds, ...dependencies.customKinds], 'named'),
       ]),
     get: async (ref) => registry.read(await begin('get', ref), ref.subresource ?? ''),
     async list(ref, options) {

@@ -18,7 +18,7 @@ import {
   unlessNotFound,
 } from '@flotilla/api-client';
 import { type Clock, isRecord, messageOf } from '@flotilla/base';
-import { planOf } from '../plan/plan.ts';
+import { type Plan, planOf } from '../plan/plan.ts';
 import { advance, rolloutOf } from '../plan/rollout.ts';
 import type { LocalHost } from '../plan/subject.ts';
 import { shortHash } from '../stack-service/names.ts';
@@ -53,7 +53,7 @@ export function reconciler(options: ReconcilerOptions): Reconcile {
       { ...cached.status, ...advance(view(cached)) },
     );
     const writer = { ...options, service, signal };
-    const writeFailure = await writeObjects(writer, planOf(view(service)).objects);
+    const writeFailure = await writeObjects(writer, planOf(view(service)));
     const input = { ...view(service), writeFailure };
     const { status, expiresAtMs } = planOf(input);
     // After another step, the status describes what is no longer current. The write brings the key back.
@@ -75,7 +75,7 @@ async function writeStatus(
 }
 
 /** @returns why an object was rejected. The objects after it are then left as they are. */
-async function writeObjects(writer: Writer, objects: readonly KubeObject[]): Promise<string | undefined> {
+async function writeObjects(writer: Writer, { objects, kept }: Plan): Promise<string | undefined> {
   const { client, caches, service, signal } = writer;
   for (const informer of Object.values(caches.owned) as readonly Informer<KubeObject>[]) {
     const present = new Map(ownedBy(informer, service).map((object) => [object.metadata.name, object]));
@@ -84,7 +84,9 @@ async function writeObjects(writer: Writer, objects: readonly KubeObject[]): Pro
       if (rejection !== undefined) return rejection;
       present.delete(wanted.metadata.name);
     }
-    for (const { metadata } of [...present.values()].filter((object) => !isTerminating(object))) {
+    for (const { metadata } of [...present.values()].filter(
+      (object) => !isTerminating(object) && !kept.some(({ metadata }) => metadata.uid === object.metadata.uid),
+    )) {
       const how = { propagationPolicy: 'Background', preconditions: { uid: metadata.uid } };
       await unlessNotFound(client.resource(informer.type).delete(metadata, how, { signal }));
     }

@@ -1,11 +1,12 @@
 /** The plan of a service: the objects that its current spec needs, and its status. */
-import type { KubeObject, Service } from '@flotilla/api';
+import { type KubeObject, type Service, isTerminating } from '@flotilla/api';
 import type { StackServiceStatus } from '../stack-service/stack-service.ts';
 import { networkObjects, publishedPorts, publishedSuffix } from './network.ts';
+import { revisionOf } from './pod-template.ts';
+import { replacementOf } from './replacement.ts';
 import { type Census, censusOf } from './replicas.ts';
 import { type Observed, completionMs, obstacleOf, paceOf, rolloutOf, subjectOf } from './rollout.ts';
 import { type Subject, ends } from './subject.ts';
-import { workloadsOf } from './workloads.ts';
 
 export interface PlanInput extends Observed {
   /** The service's own. */
@@ -15,8 +16,9 @@ export interface PlanInput extends Observed {
 }
 
 export interface Plan {
-  /** All other objects of the service are to be deleted. */
   readonly objects: readonly KubeObject[];
+  /** These stay as they are. All other objects of the service are to be deleted. */
+  readonly kept: readonly KubeObject[];
   readonly status: StackServiceStatus;
   /** The time at which the plan changes although no object has. */
   readonly expiresAtMs: number;
@@ -32,28 +34,34 @@ export function planOf(input: PlanInput): Plan {
   const obstacle = obstacleOf(input);
   if (!rollout.currentSpec) {
     const replicas = { desired: service.spec.replicas ?? 1, running: 0, ready: 0, completed: 0 };
-    return { objects: [], status: { ...common, phase: 'Waiting', ...obstacle, replicas }, expiresAtMs: Infinity };
+    return {
+      objects: [],
+      kept: [],
+      status: { ...common, phase: 'Waiting', ...obstacle, replicas },
+      expiresAtMs: Infinity,
+    };
   }
   const subject = subjectOf(input, rollout.currentSpec);
   const census = censusOf(subject, input);
-  const exists = ({ kind, metadata }: KubeObject): boolean =>
-    input.workloads.some((one) => one.kind === kind && one.metadata.name === metadata.name);
-  // A new workload knows nothing of the pods of its predecessor, which may still use the volumes and ports.
-  const workloads = workloadsOf(subject, paceOf(census, rollout)).filter(
-    (one) => census.leaving.length === 0 || exists(one),
-  );
+  const pace = paceOf(census, rollout);
+  const { wanted, kept } = replacementOf(subject, { census, pace }, input);
   const replicas = {
     desired: census.desired ?? 0,
-    running: input.pods.filter(({ status }) => status?.containerStatuses?.[0]?.state?.running).length,
+    running: input.pods.filter((pod) => !isTerminating(pod) && pod.status?.containerStatuses?.[0]?.state?.running)
+      .length,
     ready: census.replicas.filter(({ state }) => state === 'ready').length,
     completed: census.completed,
   };
-  const deadlines = census.replicas.filter(({ state }) => state === 'running').map(({ atMs }) => atMs);
+  const deadlines = census.replicas
+    .map(({ state, atMs }) => atMs + (state === 'ready' ? (pace.policy.delaySeconds ?? 0) * 1000 : 0))
+    .filter((atMs) => atMs > nowMs);
   return {
-    objects: [...networkObjects(subject), ...workloads],
+    objects: [...networkObjects(subject), ...wanted],
+    kept,
     status: {
       ...common,
       ...(obstacle ?? phaseOf(subject, census, input)),
+      revision: revisionOf(subject),
       replicas,
       ports: publishedPorts(subject, input.services),
     },

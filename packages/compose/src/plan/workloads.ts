@@ -3,7 +3,7 @@
  * scaling leaves the others alone; a Job can't be changed, so its name has a hash of what it runs.
  */
 import { type DaemonSet, type Deployment, type Job, type Node, isTerminating, termMatcher } from '@flotilla/api';
-import { revisionLabel, shortHash } from '../stack-service/names.ts';
+import { revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';
 import type { UpdatePolicy } from '../stack-service/stack-service.ts';
 import { hostPortsOf } from './network.ts';
 import { nodeTerm } from './placement.ts';
@@ -28,15 +28,19 @@ export function workloadsOf(subject: Subject, pace: Pace): readonly Workload[] {
   const { replicas = 1, maxConcurrent = replicas } = spec;
   const template = podTemplateOf(subject);
   const revision = revisionOf(subject);
-  const job = (suffix: string, counts: Partial<Job['spec']>, nodeSelector?: Record<string, string>): Job => ({
-    apiVersion: 'batch/v1',
-    kind: 'Job',
-    metadata: workloadMetadata(subject, revision, `-${suffix}-${revision}`),
-    spec: {
-      ...counts,
-      ...retriesOf(subject, { ...template, spec: template.spec && { ...template.spec, nodeSelector } }),
-    },
-  });
+  const job = (slot: string, counts: Partial<Job['spec']>, nodeSelector?: Record<string, string>): Job => {
+    const metadata = workloadMetadata(subject, revision, `-${slot}-${revision}`);
+    const pod = {
+      metadata: { ...template.metadata, labels: { ...template.metadata?.labels, [slotLabel]: slot } },
+      spec: template.spec && { ...template.spec, nodeSelector },
+    };
+    return {
+      apiVersion: 'batch/v1',
+      kind: 'Job',
+      metadata: { ...metadata, labels: { ...metadata.labels, [slotLabel]: slot } },
+      spec: { ...counts, ...retriesOf(subject, pod) },
+    };
+  };
   if (isGlobal(spec)) {
     return eligibleNodes(subject).map(({ metadata: { name, labels } }) =>
       job(shortHash(name, 6), {}, { 'kubernetes.io/hostname': labels?.['kubernetes.io/hostname'] ?? name }),
@@ -66,15 +70,11 @@ function retriesOf({ spec }: Subject, template: Job['spec']['template']): Job['s
     spec: template.spec && { ...template.spec, restartPolicy },
   });
   if (condition !== 'none' && maxAttempts === 0) return { backoffLimit: unlimited, template: withPolicy('OnFailure') };
-  return {
-    backoffLimit: condition === 'none' ? 0 : maxAttempts,
-    // A replica whose node was drained or lost has not failed: it moves.
-    podFailurePolicy: {
-      rules: [{ action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget', status: 'True' }] }],
-    },
-    // Each attempt has a pod of its own, so that the last one's log stays.
-    template: withPolicy('Never'),
-  };
+  // Each attempt has a pod of its own, so that the last one's log stays.
+  if (condition !== 'none') return { backoffLimit: maxAttempts, template: withPolicy('Never') };
+  // A replica that was evicted has not failed: it moves.
+  const rules = [{ action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget', status: 'True' }] }];
+  return { backoffLimit: 0, podFailurePolicy: { rules }, template: withPolicy('Never') };
 }
 
 function deploymentOf(subject: Subject, pace: Pace): Deployment {
@@ -124,7 +124,7 @@ function commonSpec(subject: Subject, { policy }: Pace) {
   };
 }
 
-function batchesOf(subject: Subject, { policy: { parallelism = 1, order } }: Pace, replicas: number) {
+export function batchesOf(subject: Subject, { policy: { parallelism = 1, order } }: Pace, replicas: number) {
   // A new replica can't get a host port that the old one holds.
   const startsFirst = order === 'start-first' && hostPortsOf(subject).length === 0;
   return { batch: parallelism === 0 ? Math.max(1, replicas) : parallelism, startsFirst };

@@ -151,6 +151,7 @@ const status = objectOf<StackServiceStatus>({
   observedGeneration: bytes,
   acceptedGeneration: bytes,
   phase: text,
+  revision: text,
   message: text,
   replicas: objectOf<types.ReplicaCounts>({ desired: count, running: count, ready: count, completed: count }),
   ports,

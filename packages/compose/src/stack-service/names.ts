@@ -7,6 +7,9 @@ export const serviceLabel = 'compose.flotilla.dev/service';
 /** On pods and workloads: a hash of what they run. */
 export const revisionLabel = 'compose.flotilla.dev/revision';
 
+/** On Jobs and their pods: the replica that they are. */
+export const slotLabel = 'compose.flotilla.dev/slot';
+
 /** On the pods that are attached to the network. */
 export function networkLabel(network: string): string {
   return `network.compose.flotilla.dev/${network}`;

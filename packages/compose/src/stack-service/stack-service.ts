@@ -123,7 +123,7 @@ export interface FileMount {
 export type Healthcheck = DockerHealthcheck;
 
 export interface RestartPolicy {
-  /** Default: `any`, and for jobs `on-failure`. With the other two each replica is a Job, and an update replaces all at once. */
+  /** Default: `any`, and for jobs `on-failure`. With the other two each replica is a Job. */
   readonly condition?: 'any' | 'on-failure' | 'none' | undefined;
   /** For `on-failure`. Default: no limit. */
   readonly maxAttempts?: number | undefined;
@@ -195,6 +195,8 @@ export interface StackServiceStatus {
   readonly phase?: Phase | undefined;
   /** Why the service is `Waiting`, `Starting`, `Unhealthy` or `Failed`. */
   readonly message?: string | undefined;
+  /** The label `compose.flotilla.dev/revision` of the pods of the current task. */
+  readonly revision?: string | undefined;
   readonly replicas?: ReplicaCounts | undefined;
   /** The ports of the spec, each with its `published` number. */
   readonly ports?: readonly PublishedPort[] | undefined;
