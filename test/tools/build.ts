@@ -46,6 +46,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   buildah: createEnvironment,
   kubernetes: createEnvironment,
   'add-ons': createEnvironment,
+  'docker-cli': createEnvironment,
   mongodb: createEnvironment,
   'python-kubernetes': (manifest, directory) => {
     const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];

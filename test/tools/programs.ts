@@ -29,6 +29,7 @@ export const libraryManifests = {
   buildah: 'buildah/environment.yml',
   kubernetes: 'kubernetes/environment.yml',
   'add-ons': 'add-ons/environment.yml',
+  'docker-cli': 'docker-cli/environment.yml',
   mongodb: 'mongodb/environment.yml',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',
@@ -40,7 +41,13 @@ export type Tool = GoProgram | Library;
 export const tools = [...Object.keys(goPackages), ...Object.keys(libraryManifests)] as readonly Tool[];
 
 /** The tools of `make tools` and CI, which are only downloaded. */
-export const prebuiltTools: readonly Tool[] = ['buildah', 'kubernetes', 'python-kubernetes', 'test-runners'];
+export const prebuiltTools: readonly Tool[] = [
+  'buildah',
+  'docker-cli',
+  'kubernetes',
+  'python-kubernetes',
+  'test-runners',
+];
 
 export const isLibrary = (tool: Tool): tool is Library => tool in libraryManifests;
 

@@ -7,6 +7,7 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import { machineTimings } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { skipWithout } from '../../tools/programs.ts';
 import {
   addressesOf,
   cutLeadersPower,
@@ -18,6 +19,7 @@ import {
 } from './failover.ts';
 import { startHttpLoad } from './http-load.ts';
 import { adminClient, eventually, startMachineCluster } from './machines.ts';
+import { testSwarm } from './swarm.ts';
 import { kubectlOn, podsOn, readyPods, webObjects, webTemplate } from './web-workload.ts';
 
 void t.test('the timings leave room for a pause of 5 s, and for a move within 20 s', async (t) => {
@@ -27,7 +29,10 @@ void t.test('the timings leave room for a pause of 5 s, and for a move within 20
   t.ok(storeElectionSeconds + electionTtlSeconds + grace + podEvictionSeconds + podStartSeconds < 20);
 });
 
-if (sized({ small: false, full: true })) void t.test('faults of machines', { skip: hostsMissing() }, testFaults);
+if (sized({ small: false, full: true })) {
+  void t.test('faults of machines', { skip: hostsMissing() }, testFaults);
+  void t.test('a Swarm of three machines', { skip: hostsMissing() || skipWithout('docker-cli') }, testSwarm);
+}
 
 async function testFaults(t: Test): Promise<void> {
   const hosts = await openHosts(t);

@@ -5,23 +5,31 @@ import type { Hosts } from '../../hosts/hosts.ts';
 import { webPort } from './web-workload.ts';
 
 export interface HttpLoad {
-  /** The requests that had no answer within a second. `atMs` is when they began, by `performance.now()`. */
+  /** The requests that had no answer in time. `atMs` is when they began, by `performance.now()`. */
   readonly failures: readonly { readonly address: string; readonly atMs: number; readonly reason: string }[];
   requests(): number;
   /** Resolves when the last request has ended. */
   stop(): Promise<void>;
 }
 
-/** Sends a request to each address at each interval (default: 100 ms). */
+interface LoadOptions {
+  readonly addresses: readonly string[];
+  /** Default: 100. */
+  readonly intervalMs?: number;
+  /** Default: 1,000. */
+  readonly timeoutMs?: number;
+}
+
+/** Sends a request to each address at each interval. */
 export function startHttpLoad(
   { sockets }: Hosts,
-  { addresses, intervalMs = 100 }: { readonly addresses: readonly string[]; readonly intervalMs?: number },
+  { addresses, intervalMs = 100, timeoutMs = 1_000 }: LoadOptions,
 ): HttpLoad {
   const failures: HttpLoad['failures'][number][] = [];
   const pending = new Set<Promise<unknown>>();
   let requests = 0;
   const ask = async (host: string): Promise<void> => {
-    const signal = timeoutSignal(1_000);
+    const signal = timeoutSignal(timeoutMs);
     const socket = await sockets.dial({ host, port: webPort }, { signal });
     await new Promise((resolve, reject) => {
       get({ createConnection: () => socket, signal }, (response) =>

@@ -11,9 +11,11 @@ import {
   serviceLabel,
   stackServices,
 } from '@flotilla/compose';
+import { skipWithout } from '../../tools/programs.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { kubectlOutput, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';
+import { testSwarm } from './swarm.ts';
 import { webImage, writeWebImage } from './web-image.ts';
 
 export async function testStackServices(t: Test, cluster: Cluster): Promise<void> {
@@ -143,6 +145,8 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
       t.match((await statusOf(condition)).message, 'violates PodSecurity');
     }
   });
+
+  await t.test('Swarm', { skip: skipWithout('docker-cli') }, (t) => testSwarm(t, cluster));
 
   await t.test('deleting the StackServices deletes all that they made', async (t) => {
     await kubectlOutput(cluster, 'delete', 'stackservices', '--all');

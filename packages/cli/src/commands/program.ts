@@ -9,7 +9,7 @@ import { daemons } from '@flotilla/cluster/daemon';
 import { Command, Option } from 'commander';
 import type { Screen } from '../terminal/screen.ts';
 import type { KubeConnection } from '@flotilla/sdk';
-import { addAddonsCommands } from './addons-program.ts';
+import { addAddonsCommands, addDockerEnvCommand } from './addons-program.ts';
 import { addBackupCommands } from './backup-program.ts';
 import { certsHelp, runCerts } from './certs.ts';
 import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
@@ -48,6 +48,7 @@ export function createProgram(context: ProgramContext): Command {
   addDashboardCommand(program, context);
   addSchedulingCommands(program, context);
   addImageCommands(program, context);
+  addDockerEnvCommand(program, context, manifest.version);
   program.commandsGroup('Single components:');
   for (const { kind, summary } of daemons) program.command(kind).description(summary).allowUnknownOption();
   program.commandsGroup('Other commands:').helpCommand('help [command]', 'display help for a command');

@@ -1,0 +1,163 @@
+/**
+ * Docker's Engine API, as far as it concerns Swarm. It keeps no state and has no rights of its own: each request is a few calls of the
+ * user's client.
+ */
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import { hostname } from 'node:os';
+import { ApiError, type ApiClient } from '@flotilla/api-client';
+import type { RestConnection } from '@flotilla/api-client/rest';
+import { messageOf } from '@flotilla/base';
+import { type Call, type Collection, EngineError } from './engine-api.ts';
+import { streamLogs } from './logs.ts';
+import { listNodes, nodes } from './nodes.ts';
+import { services } from './services.ts';
+import { storedCollection } from './stored.ts';
+import { tasks } from './tasks.ts';
+
+export interface EngineOptions {
+  /** Called for each request, so that it may follow a kubeconfig that changes. */
+  readonly connect: () => Promise<{ readonly client: ApiClient; readonly connection: RestConnection }>;
+  /** Flotilla's version. */
+  readonly version: string;
+}
+
+const apiVersions = { ApiVersion: '1.47', MinAPIVersion: '1.41' };
+/** A config may have 1,000 KB, and comes in base64. */
+const bodyMaxBytes = 2 ** 21;
+
+const collections = new Map<string, Collection>([
+  ['services', services],
+  ['tasks', tasks],
+  ['nodes', nodes],
+  ['secrets', storedCollection('secret')],
+  ['configs', storedCollection('config')],
+  ['networks', storedCollection('network')],
+]);
+
+export function engineListener(options: EngineOptions): RequestListener {
+  return (request, response) => {
+    response.setHeaders(
+      new Headers({ 'api-version': apiVersions.ApiVersion, ostype: 'linux', swarm: 'active/manager' }),
+    );
+    serve(request, response, options).catch((error: unknown) => {
+      if (response.headersSent) response.destroy();
+      else send(response, httpStatusOf(error), { message: messageOf(error) });
+    });
+  };
+}
+
+function httpStatusOf(error: unknown): number {
+  if (error instanceof EngineError) return error.httpStatus;
+  if (error instanceof SyntaxError) return 400;
+  return (error instanceof ApiError ? error.status.code : undefined) ?? 500;
+}
+
+function send(response: ServerResponse, status: number, body: unknown): void {
+  response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+}
+
+async function serve(
+  request: IncomingMessage,
+  response: ServerResponse,
+  { connect, version }: EngineOptions,
+): Promise<void> {
+  const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://engine');
+  const [, first = '', ref, verb] = pathname
+    .replace(/^\/v[\d.]+\//, '/')
+    .split('/')
+    .map(decodeURIComponent);
+  if (first === '_ping') return void response.end('OK');
+  if (first === 'version') return send(response, 200, versionOf(version));
+  // Without a digest, `docker` leaves an image's name as it is. The nodes resolve it.
+  if (first === 'distribution') return send(response, 200, { Descriptor: {}, Platforms: [] });
+  const collection = collections.get(first);
+  if (!collection && first !== 'info') throw notServed(first);
+  const closed = new AbortController();
+  response.once('close', () => closed.abort());
+  const { client, connection } = await connect();
+  const registryAuth = request.headersDistinct['x-registry-auth']?.[0];
+  const call: Call = { client, query, body: await bodyOf(request), registryAuth, signal: closed.signal };
+  if (!collection) return send(response, 200, await infoOf(call, version));
+  if (verb === 'logs' && ref && (first === 'services' || first === 'tasks'))
+    return await streamLogs(call, { of: first, ref, connection, response });
+  const [status, answer] = dispatch(call, collection, { method: request.method, ref, verb });
+  if (!answer) throw new EngineError(501, `${request.method} ${pathname} is not served`);
+  send(response, status, await answer);
+}
+
+interface Route {
+  readonly method: string | undefined;
+  readonly ref: string | undefined;
+  readonly verb: string | undefined;
+}
+
+function dispatch(
+  call: Call,
+  collection: Collection,
+  { method, ref, verb }: Route,
+): readonly [number, Promise<unknown> | undefined] {
+  if (method === 'GET' && !verb) return [200, ref ? collection.inspect(call, ref) : collection.list(call)];
+  if (method === 'POST' && ref === 'create' && !verb) return [201, collection.create?.(call)];
+  if (method === 'POST' && ref && verb === 'update') return [200, collection.update?.(call, ref)];
+  return [204, method === 'DELETE' && ref && !verb ? collection.remove?.(call, ref) : undefined];
+}
+
+function notServed(first: string): EngineError {
+  const advice: Readonly<Record<string, string>> = {
+    swarm: 'machines come and go with `flotilla init`, `join` and `leave`',
+    images: 'use `flotilla image`',
+    build: 'use `flotilla image build`',
+  };
+  const instead = Object.hasOwn(advice, first)
+    ? advice[first]
+    : 'use `docker service`, `flotilla compose` or `kubectl`';
+  return new EngineError(
+    501,
+    `Flotilla serves only the Swarm part of Docker's API, and /${first} is not served: ${instead}`,
+  );
+}
+
+async function bodyOf(request: IncomingMessage): Promise<unknown> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes <= bodyMaxBytes) chunks.push(chunk);
+  }
+  if (bytes > bodyMaxBytes) throw new EngineError(413, 'the request is larger than 2 MiB');
+  return bytes === 0 ? undefined : JSON.parse(Buffer.concat(chunks).toString());
+}
+
+function versionOf(Version: string): object {
+  const details = { ...apiVersions, Os: 'linux', Arch: process.arch === 'x64' ? 'amd64' : process.arch };
+  return {
+    ...details,
+    Version,
+    Platform: { Name: 'Flotilla' },
+    Components: [{ Name: 'Flotilla', Version, Details: details }],
+  };
+}
+
+async function infoOf(call: Call, version: string): Promise<object> {
+  // `stack deploy` asks this first, also for a user whose rights end at the namespace.
+  const all = await listNodes(call).catch((error: unknown) => {
+    if (httpStatusOf(error) === 403) return [];
+    throw error;
+  });
+  const managers = all.filter(({ spec }) => spec.Role === 'manager');
+  const self = (all.find(({ node }) => node.metadata.name === hostname().toLowerCase()) ?? managers[0])?.node.metadata
+    .name;
+  return {
+    Name: self,
+    OSType: 'linux',
+    OperatingSystem: 'Flotilla',
+    ServerVersion: version,
+    Swarm: {
+      NodeID: self,
+      LocalNodeState: 'active',
+      ControlAvailable: true,
+      Nodes: all.length,
+      Managers: managers.length,
+    },
+  };
+}

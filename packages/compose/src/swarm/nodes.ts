@@ -1,0 +1,124 @@
+/** Swarm's nodes. A node's ID is its name, and its labels are those of the Node that are not Kubernetes' own. */
+import {
+  type Node,
+  type StringMap,
+  internalAddressOf,
+  nodes as nodeKind,
+  quantityMillis,
+  quantityUnits,
+} from '@flotilla/api';
+import { isRecord } from '@flotilla/base';
+import { managerLabel } from '../plan/placement.ts';
+import {
+  type Call,
+  type Collection,
+  EngineError,
+  type Filters,
+  checkVersion,
+  filtered,
+  hasLabel,
+  lookUp,
+  versionOf,
+} from './engine-api.ts';
+
+interface NodeSpec {
+  readonly Labels: StringMap;
+  readonly Role: string;
+  readonly Availability: string;
+}
+
+export interface SwarmNode {
+  readonly node: Node;
+  readonly spec: NodeSpec;
+}
+
+/** It evicts global services too, which a cordon leaves. */
+const drainTaint = { key: 'flotilla.dev/drained', effect: 'NoExecute' };
+
+export async function listNodes({ client, signal }: Call): Promise<readonly SwarmNode[]> {
+  const { items } = await client.resource(nodeKind).list({ signal });
+  const isManager = ({ metadata }: Node): boolean => metadata.labels?.[managerLabel] !== undefined;
+  const hasManagers = items.some(isManager);
+  return items.map((node) => {
+    const labels = Object.entries(node.metadata.labels ?? {}).filter(
+      ([key]) => !/(^|\.)(kubernetes\.io|k8s\.io|flotilla\.dev)\//.test(key),
+    );
+    const isDrained = node.spec?.taints?.some(({ key }) => key === drainTaint.key) === true;
+    const Availability = isDrained ? 'drain' : node.spec?.unschedulable === true ? 'pause' : 'active';
+    return {
+      node,
+      spec: {
+        Labels: Object.fromEntries(labels),
+        Role: isManager(node) || !hasManagers ? 'manager' : 'worker',
+        Availability,
+      },
+    };
+  });
+}
+
+async function findNode(call: Call, ref: string): Promise<SwarmNode> {
+  return lookUp(await listNodes(call), { what: 'node', ref }, ({ node: { metadata } }) => ({
+    id: metadata.name,
+    name: metadata.name,
+  }));
+}
+
+function describe({ node, spec }: SwarmNode): object {
+  const { metadata, status: { conditions = [], nodeInfo, capacity = {} } = {} } = node;
+  const isReady = conditions.some(({ type, status }) => type === 'Ready' && status === 'True');
+  return {
+    ID: metadata.name,
+    Version: { Index: versionOf(spec) },
+    CreatedAt: metadata.creationTimestamp,
+    UpdatedAt: metadata.creationTimestamp,
+    Spec: spec,
+    Description: {
+      Hostname: metadata.name,
+      Platform: { Architecture: nodeInfo?.architecture, OS: nodeInfo?.operatingSystem },
+      Resources: {
+        NanoCPUs: quantityMillis(capacity['cpu'] ?? 0) * 1e6,
+        MemoryBytes: quantityUnits(capacity['memory'] ?? 0),
+      },
+      Engine: { EngineVersion: nodeInfo?.kubeletVersion },
+    },
+    Status: { State: isReady ? 'ready' : 'down', Addr: internalAddressOf(node) },
+    ManagerStatus:
+      spec.Role === 'manager'
+        ? { Reachability: isReady ? 'reachable' : 'unreachable', Addr: internalAddressOf(node) }
+        : undefined,
+  };
+}
+
+const filters: Filters<SwarmNode> = {
+  id: ({ node }, value) => node.metadata.name.startsWith(value),
+  name: ({ node }, value) => node.metadata.name.startsWith(value),
+  role: ({ spec }, value) => spec.Role === value,
+  'node.label': ({ spec }, value) => hasLabel(spec.Labels, value),
+};
+
+export const nodes: Collection = {
+  list: async (call) => filtered(await listNodes(call), call, filters).map(describe),
+  inspect: async (call, ref) => describe(await findNode(call, ref)),
+  async update(call, ref) {
+    const { node, spec } = await findNode(call, ref);
+    checkVersion(call, versionOf(spec));
+    const { Labels, Role, Availability } = (isRecord(call.body) ? call.body : {}) as Partial<NodeSpec>;
+    if (Role !== spec.Role)
+      throw new EngineError(400, "a node's role is that of the token with which it ran `flotilla join`");
+    if (!['active', 'pause', 'drain'].includes(Availability ?? ''))
+      throw new EngineError(400, 'the availability must be active, pause or drain');
+    const removed = Object.fromEntries(Object.keys(spec.Labels).map((key) => [key, null]));
+    const others = (node.spec?.taints ?? []).filter(({ key }) => key !== drainTaint.key);
+    const body = {
+      metadata: { resourceVersion: node.metadata.resourceVersion, labels: { ...removed, ...Labels } },
+      spec: {
+        unschedulable: Availability !== 'active',
+        taints: Availability === 'drain' ? [...others, drainTaint] : others,
+      },
+    };
+    await call.client
+      .resource(nodeKind)
+      .patch(node.metadata, { type: 'application/merge-patch+json', body }, { signal: call.signal });
+    return {};
+  },
+};

@@ -1,0 +1,116 @@
+/** Swarm's tasks: the pods of its services. */
+import { type Pod, isFinished, isTerminating, pods } from '@flotilla/api';
+import { replicaOf } from '../plan/replicas.ts';
+import { isGlobal, isJob } from '../plan/subject.ts';
+import { revisionLabel, serviceLabel } from '../stack-service/names.ts';
+import { type Call, type Collection, type Filters, filtered, hasLabel, idOf, lookUp, namespace } from './engine-api.ts';
+import { type SwarmService, listServices } from './services.ts';
+
+export interface SwarmTask {
+  readonly id: string;
+  readonly pod: Pod;
+  /** Undefined once it is removed. */
+  readonly service: SwarmService | undefined;
+  /** A pod has no slot: this is its rank by age among the pods of its revision. */
+  readonly slot: number | undefined;
+}
+
+export async function listTasks(call: Call): Promise<readonly SwarmTask[]> {
+  const [services, { items }] = await Promise.all([
+    listServices(call),
+    call.client.resource(pods).list({ namespace, labelSelector: serviceLabel, signal: call.signal }),
+  ]);
+  const byName = new Map(services.map((service) => [service.object.metadata.name, service]));
+  const rankOf = (pod: Pod): string =>
+    `${Number(isTerminating(pod) || pod.status?.phase === 'Failed')} ${pod.metadata.creationTimestamp} ${pod.metadata.name}`;
+  const counts = new Map<string, number>();
+  return items
+    .toSorted((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1))
+    .map((pod) => {
+      const { [serviceLabel]: name = '', [revisionLabel]: revision } = pod.metadata.labels ?? {};
+      const service = byName.get(name);
+      const before = counts.get(`${name} ${revision}`) ?? 0;
+      counts.set(`${name} ${revision}`, before + 1);
+      const slot = service && !isGlobal(service.running) ? before + (isJob(service.running) ? 0 : 1) : undefined;
+      return { id: idOf(pod), pod, service, slot };
+    });
+}
+
+export function findTask(all: readonly SwarmTask[], ref: string): SwarmTask {
+  return lookUp(all, { what: 'task', ref }, ({ id, pod }) => ({ id, name: pod.metadata.name }));
+}
+
+export function serviceIdOf({ pod, service }: SwarmTask): string {
+  return service?.id ?? pod.metadata.labels?.[serviceLabel] ?? '';
+}
+
+function desiredStateOf({ pod, service }: SwarmTask): string {
+  if (isTerminating(pod) || !service) return 'shutdown';
+  if (isJob(service.running)) return 'complete';
+  return isFinished(pod) ? 'shutdown' : 'running';
+}
+
+function statusOf({ pod, service }: SwarmTask): object {
+  const { state, problem, failure } = replicaOf(pod, service?.running.task ?? { image: '' }, Date.now());
+  const waiting = failure === undefined ? (pod.spec.nodeName ? 'preparing' : 'pending') : 'rejected';
+  const hasCrashed = pod.status?.containerStatuses?.[0]?.lastState?.terminated !== undefined;
+  const states = {
+    starting: hasCrashed ? 'failed' : waiting,
+    running: 'starting',
+    unhealthy: 'starting',
+    ready: 'running',
+    completed: 'complete',
+    exited: 'failed',
+  };
+  const isStopping = isTerminating(pod) && !isFinished(pod);
+  const times = (pod.status?.conditions ?? []).flatMap(({ lastTransitionTime }) => lastTransitionTime ?? []);
+  return {
+    Timestamp: times.sort().at(-1) ?? pod.metadata.creationTimestamp,
+    State: isStopping ? 'running' : isTerminating(pod) ? 'shutdown' : states[state],
+    Message: state,
+    Err: isTerminating(pod) ? undefined : (problem ?? (state === 'ready' ? undefined : failure)),
+  };
+}
+
+function describe(task: SwarmTask): object {
+  const { id, pod, service, slot } = task;
+  const { creationTimestamp: created, resourceVersion } = pod.metadata;
+  const template = service?.TaskTemplate;
+  return {
+    ID: id,
+    Version: { Index: Number(resourceVersion) },
+    CreatedAt: created,
+    UpdatedAt: created,
+    Labels: {},
+    ServiceID: serviceIdOf(task),
+    Slot: slot,
+    NodeID: pod.spec.nodeName,
+    Spec: {
+      ...(isUpToDate(task) && template),
+      ContainerSpec: { ...(isUpToDate(task) && template?.ContainerSpec), Image: pod.spec.containers[0]?.image },
+    },
+    Status: statusOf(task),
+    DesiredState: desiredStateOf(task),
+    JobIteration: service && isJob(service.running) ? { Index: 0 } : undefined,
+  };
+}
+
+function isUpToDate({ pod, service }: SwarmTask): boolean {
+  return service !== undefined && pod.metadata.labels?.[revisionLabel] === service.object.status?.revision;
+}
+
+const filters: Filters<SwarmTask> = {
+  id: ({ id }, value) => id.startsWith(value),
+  name: ({ service, slot, pod }, value) => `${service?.Name}.${slot ?? pod.spec.nodeName}`.startsWith(value),
+  service: ({ service }, value) => service?.id === value || service?.Name === value,
+  node: ({ pod }, value) => pod.spec.nodeName === value,
+  // `stack rm` waits for the tasks of removed services. Their containers have the stack's label too.
+  label: ({ service, pod }, value) => hasLabel(service ? service.Labels : pod.metadata.annotations, value),
+  'desired-state': (task, value) => desiredStateOf(task) === value,
+  '_up-to-date': isUpToDate,
+};
+
+export const tasks: Collection = {
+  list: async (call) => filtered(await listTasks(call), call, filters).map(describe),
+  inspect: async (call, ref) => describe(findTask(await listTasks(call), ref)),
+};

@@ -1,0 +1,82 @@
+/** Swarm's commands on three machines. `test/e2e/workloads/swarm.ts` has the rest of them, on one. */
+import type { Test } from 'tap';
+import { openHosts } from '../../hosts/hosts.ts';
+import { dockerAt } from '../support/docker.ts';
+import { webImage, writeWebImage } from '../workloads/web-image.ts';
+import { startHttpLoad } from './http-load.ts';
+import { eventually, printedJoinString, startMachine } from './machines.ts';
+import { webPort } from './web-workload.ts';
+
+export async function testSwarm(t: Test): Promise<void> {
+  const hosts = await openHosts(t);
+  const all = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c')]);
+  const [a, b, c] = all;
+  const first = startMachine(a, 'init');
+  const joinString = await printedJoinString(first);
+  await Promise.all(
+    [first, startMachine(b, 'join', joinString), startMachine(c, 'join', joinString)].map((machine) => machine.ready()),
+  );
+  const archive = await writeWebImage(hosts.directory);
+  for (const host of all) await host.sh('flotilla image load "$1"', archive);
+  const docker = dockerAt(await a.sh('flotilla docker-env'), async (argv) => {
+    const { code, stdout, stderr } = await a.run(argv);
+    return { code: code ?? -1, stdout, stderr };
+  });
+  const pageAt = ({ address }: { readonly address: string }) =>
+    a.sh('busybox timeout 5 busybox wget -qO- "$1"', `http://${address}:${webPort}`);
+  const untilOn = (service: string, nodes: RegExp) =>
+    eventually(`the tasks of ${service} run on ${String(nodes)}`, async () => {
+      const lines = await docker(
+        `service ps ${service} -f desired-state=running --format`,
+        '{{.Node}} {{.CurrentState}}',
+      );
+      return nodes.test(
+        lines
+          .split('\n')
+          .map((line) => /^(\w) Running/.exec(line)?.[1] ?? '?')
+          .sort()
+          .join(''),
+      );
+    });
+
+  await t.test('a published port answers on every node', async (t) => {
+    await docker(
+      `service create --name web -e PAGE=1 -p ${webPort}:80 --update-order start-first --update-failure-action rollback ${webImage}`,
+    );
+    await docker(`service create -d --name agent --mode global --constraint node.role==worker ${webImage}`);
+    await untilOn('agent', /^bc$/);
+    for (const host of all) t.equal(await pageAt(host), '1');
+    t.equal(
+      await docker('node ls --format {{.Hostname}}:{{.Status}}:{{.ManagerStatus}}'),
+      'a:Ready:Reachable\nb:Ready:\nc:Ready:',
+    );
+    await docker('service scale web=3');
+  });
+
+  await t.test('a rolling update loses no request, and neither does a bad one, which rolls back', async (t) => {
+    const load = startHttpLoad(hosts, { addresses: all.map(({ address }) => address), timeoutMs: 30_000 });
+    await docker('service update --env-add PAGE=2 web');
+    t.equal(await pageAt(c), '2');
+    await docker.attempt('service update --env-add PAGE=3 --env-add SICK=yes --health-retries 1 web');
+    await eventually(
+      'it is rolled back',
+      async () => (await docker('service inspect web -f {{.UpdateStatus.State}}')) === 'rollback_completed',
+    );
+    await load.stop();
+    t.same(load.failures, [], `of ${load.requests()} requests`);
+    t.equal(await pageAt(b), '2');
+  });
+
+  await t.test('the tasks of a drained node move, and so do those of a dead one', async (t) => {
+    await docker('node update --availability drain b');
+    await untilOn('web', /^[ac]{3}$/);
+    await untilOn('agent', /^c$/);
+    await docker('node update --availability active b');
+    await untilOn('agent', /^bc$/);
+    t.match(await docker('service ps web -f desired-state=running --format {{.Node}}'), 'c');
+    await c.powerOff();
+    await untilOn('web', /^[ab]{3}$/);
+    t.equal(await docker('node inspect c -f {{.Status.State}}'), 'down');
+    for (const host of [a, b]) t.equal(await pageAt(host), '2');
+  });
+}
