@@ -38,7 +38,7 @@ async function stackKinds() {
 }
 
 function statusOf({ spec }: Pod, now: string): PodStatus {
-  const [{ name = '', image = '' } = {}] = spec.containers;
+  const { name, image = '' } = spec.containers[0] ?? { name: '' };
   const tag = image.split(':')[1];
   const isEnded = tag === 'ending' || (tag === 'crashing' && spec.restartPolicy === 'Never');
   const terminated = { exitCode: tag === 'ending' ? 0 : 1, finishedAt: now };
