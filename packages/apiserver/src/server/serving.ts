@@ -145,7 +145,7 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
     ...(accounts && {
       'serviceaccounts/token': accountTokenHandler({ registry, ...accounts, audiences, clock, randomness }),
     }),
-    ...reviewHandlers({ authenticator, authorizer }),
+    ...reviewHandlers({ authenticator, authorizer, clock }),
   });
   return {
     dispatch,

@@ -14,7 +14,9 @@ import {
   decodeBody,
   invalidObject,
   parseLabelSelector,
+  timestamp,
 } from '@flotilla/api';
+import type { Clock } from '@flotilla/base';
 import type { Attributes } from '../request/attributes.ts';
 import type { Authenticator } from '../authentication/authenticator.ts';
 import type { Authorizer } from '../authorization/authorizer.ts';
@@ -25,26 +27,43 @@ import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
 export interface ReviewOptions {
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;
+  readonly clock: Clock;
 }
+
+/** The metadata that the server sets on stored objects. */
+const serverMetadata = new Set([
+  'namespace',
+  'uid',
+  'creationTimestamp',
+  'deletionTimestamp',
+  'deletionGracePeriodSeconds',
+  'selfLink',
+]);
 
 /** @throws ApiError BadRequest if the review names another namespace than its URL. */
-function inNamespace(review: KubeObject, { namespace }: Target): KubeObject {
-  if ((review.metadata.namespace ?? namespace) !== namespace) {
+function asReceived(review: KubeObject, { kind, namespace }: Target): KubeObject {
+  const { metadata } = review;
+  if (kind.namespaced && (metadata.namespace ?? namespace) !== namespace) {
     throw badRequest('the namespace of the provided object does not match the namespace sent on the request');
   }
-  return { ...review, metadata: { ...review.metadata, namespace } };
+  const kept = Object.fromEntries(Object.entries(metadata).filter(([name]) => !serverMetadata.has(name)));
+  return { ...review, metadata: { ...kept, name: metadata.name, ...(kind.namespaced && { namespace }) } };
 }
 
-/** Handles a review: computes its status, and returns the rest of the object as it came. */
+/**
+ * Handles a review: computes its status.
+ * @param restOf the rest of the response. Default: what was sent.
+ */
 function answering<T extends KubeObject>(
   statusOf: (review: T, context: RequestContext, target: Target) => unknown,
+  restOf = (review: KubeObject): KubeObject => review,
 ): SubresourceHandler {
   return {
     async create(target, body, context) {
       const { object, strictProblems } = decodeBody<KubeObject>(target.kind, body, context.fieldValidation);
       for (const problem of strictProblems) context.warn(problem);
-      const review = target.kind.namespaced ? inNamespace(object, target) : object;
-      const answered = { ...review, status: await statusOf(review as T, context, target) };
+      const review = asReceived(object, target);
+      const answered = { ...restOf(review), status: await statusOf(review as T, context, target) };
       return answered;
     },
   };
@@ -104,7 +123,7 @@ function userInfo({ name: username, uid, groups, extra }: User): UserInfo {
   return { username, ...(uid !== undefined && { uid }), groups, ...(extra && { extra }) };
 }
 
-export function reviewHandlers({ authenticator, authorizer }: ReviewOptions): SubresourceHandlers {
+export function reviewHandlers({ authenticator, authorizer, clock }: ReviewOptions): SubresourceHandlers {
   const access = async (
     user: User,
     question: Question,
@@ -157,10 +176,17 @@ export function reviewHandlers({ authenticator, authorizer }: ReviewOptions): Su
   };
 
   return {
-    'selfsubjectreviews.authentication.k8s.io/': answering((_review, { user }) => ({ userInfo: userInfo(user) })),
+    'selfsubjectreviews.authentication.k8s.io/': answering(
+      (_review, { user }) => ({ userInfo: userInfo(user) }),
+      (review) => ({ ...review, metadata: { name: '', creationTimestamp: timestamp(clock.wallMs()) } }),
+    ),
     'tokenreviews.authentication.k8s.io/': answering(tokenStatus),
     'selfsubjectaccessreviews.authorization.k8s.io/': answering(ownAccess),
-    'selfsubjectrulesreviews.authorization.k8s.io/': answering(rules),
+    'selfsubjectrulesreviews.authorization.k8s.io/': answering(rules, (review) => ({
+      ...review,
+      metadata: { name: '' },
+      spec: {},
+    })),
     'subjectaccessreviews.authorization.k8s.io/': answering(accessOf),
     'localsubjectaccessreviews.authorization.k8s.io/': answering(accessOf),
   };

@@ -51,6 +51,17 @@ t.test('an invalid access review is refused, and a selector that is not understo
   });
 });
 
+t.test('a review of oneself returns nothing of what was sent', async (t) => {
+  const metadata = { labels: { a: 'b' } };
+  const self = await client.create('/apis/authentication.k8s.io/v1/selfsubjectreviews', { metadata });
+  t.match(self.json.metadata, { labels: undefined, creationTimestamp: /^\d{4}-/ });
+  const rules = await client.create('/apis/authorization.k8s.io/v1/selfsubjectrulesreviews', {
+    metadata,
+    spec: { namespace: 'default' },
+  });
+  t.strictSame([rules.json.metadata.labels, rules.json.spec], [undefined, {}]);
+});
+
 t.test('a token tells whose it is', async (t) => {
   const ask = async (token: string): Promise<unknown> =>
     (await client.create('/apis/authentication.k8s.io/v1/tokenreviews', { spec: { token } })).json.status;

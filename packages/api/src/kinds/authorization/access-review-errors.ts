@@ -64,17 +64,6 @@ function localErrors({ metadata, spec }: SubjectAccessReview): readonly FieldErr
   ];
 }
 
-/** The metadata that the server would set on a stored object is ignored. */
-const ignoredMetadata: ReadonlySet<string> = new Set([
-  'namespace',
-  'uid',
-  'creationTimestamp',
-  'deletionTimestamp',
-  'deletionGracePeriodSeconds',
-  'selfLink',
-  'managedFields',
-]);
-
 /** Validates a SelfSubjectAccessReview, a SubjectAccessReview or a LocalSubjectAccessReview. */
 export function accessReviewErrors(
   review: SubjectAccessReview,
@@ -82,7 +71,9 @@ export function accessReviewErrors(
 ): readonly FieldError[] {
   const { metadata } = review;
   const isLocal = kind === localSubjectAccessReviews.kind;
-  const isEmpty = Object.entries(metadata).every(([name, value]) => value === '' || ignoredMetadata.has(name));
+  const isEmpty = Object.entries(metadata).every(
+    ([name, value]) => value === '' || name === 'namespace' || name === 'managedFields',
+  );
   return [
     ...questionErrors(review),
     ...(kind === selfSubjectAccessReviews.kind ? [] : subjectErrors(review)),

@@ -57,10 +57,14 @@ function referenceErrors({ kind, name, apiVersion = '' }: Reference, path: strin
   ];
 }
 
-/** Replication controllers are the only kind of the core group that can be scaled. */
-function targetReferenceErrors(target: Reference, path: string): readonly FieldError[] {
+/**
+ * ReplicationControllers are the only kind of the core group that can be scaled. Kubernetes before 1.34 did not ask for a group, so a
+ * reference whose type stays the same needs none.
+ */
+function targetReferenceErrors(target: Reference, path: string, old: Reference | undefined): readonly FieldError[] {
   const { kind, apiVersion = '' } = target;
-  const needsGroup = kind !== 'ReplicationController' && !apiVersion.includes('/');
+  const isSettled = kind === old?.kind && target.apiVersion === old.apiVersion;
+  const needsGroup = !isSettled && kind !== 'ReplicationController' && !apiVersion.includes('/');
   return [
     ...referenceErrors(target, path),
     ...(needsGroup ? [invalid(`${path}.apiVersion`, apiVersion, 'apiVersion must specify API group')] : []),
@@ -190,7 +194,7 @@ function metricErrors(metric: Metric, path: string): readonly FieldError[] {
   ];
 }
 
-export function validateAutoscaler({ spec }: Autoscaler): readonly FieldError[] {
+export function validateAutoscaler({ spec }: Autoscaler, old?: Autoscaler): readonly FieldError[] {
   const { minReplicas = 1, maxReplicas, scaleTargetRef, metrics, behavior } = spec;
   const field = 'spec.maxReplicas';
   const isDrivenFromOutside = metrics?.some(({ type }) => type === 'Object' || type === 'External') === true;
@@ -201,7 +205,7 @@ export function validateAutoscaler({ spec }: Autoscaler): readonly FieldError[] 
     ...(maxReplicas < minReplicas
       ? [invalid(field, maxReplicas, 'must be greater than or equal to `minReplicas`')]
       : []),
-    ...targetReferenceErrors(scaleTargetRef, 'spec.scaleTargetRef'),
+    ...targetReferenceErrors(scaleTargetRef, 'spec.scaleTargetRef', old?.spec.scaleTargetRef),
     ...each(metrics, 'spec.metrics', metricErrors),
     ...(minReplicas === 0 && !isDrivenFromOutside
       ? [

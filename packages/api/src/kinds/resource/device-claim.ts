@@ -130,7 +130,7 @@ function constraintErrors(constraint: v1.DeviceConstraint, path: string, known: 
     ...referenceListErrors(constraint.requests, `${path}.requests`, known),
     ...(same === undefined && distinct === undefined ? [missing(path, needsOne)] : []),
     ...(same === undefined ? [] : fullAttributeErrors(`${path}.matchAttribute`, same)),
-    ...(distinct === undefined ? [] : fullAttributeErrors(`${path}.distinctAttribute`, distinct)),
+    ...(distinct === undefined || same !== undefined ? [] : fullAttributeErrors(`${path}.distinctAttribute`, distinct)),
   ];
 }
 
