@@ -66,7 +66,7 @@ test-long: build ## run all tests at full size with a fresh seed; takes hours (O
 test-times: build ## record the times of the latest test runs, which order the queue and set the timeouts
 	node dist-test/runner/record-times.js
 
-tools: build ## install kubectl, helm, the real Kubernetes (with micromamba) and client libraries for tests
+tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with micromamba) and client libraries for tests
 	node dist-test/tools/build.js
 
 # Runs seeds of simulated clusters; a failing one prints its trace and how to replay it.

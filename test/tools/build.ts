@@ -44,6 +44,7 @@ function createEnvironment(manifest: string, directory: string, finalPath: strin
 
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
+  'docker-compose': createEnvironment,
   kubernetes: createEnvironment,
   'add-ons': createEnvironment,
   'docker-cli': createEnvironment,

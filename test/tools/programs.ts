@@ -27,6 +27,7 @@ export type GoProgram = keyof typeof goPackages;
 /** Library → the file beside this one that pins its version. Each is installed as a folder. */
 export const libraryManifests = {
   buildah: 'buildah/environment.yml',
+  'docker-compose': 'docker-compose/environment.yml',
   kubernetes: 'kubernetes/environment.yml',
   'add-ons': 'add-ons/environment.yml',
   'docker-cli': 'docker-cli/environment.yml',
@@ -44,6 +45,7 @@ export const tools = [...Object.keys(goPackages), ...Object.keys(libraryManifest
 export const prebuiltTools: readonly Tool[] = [
   'buildah',
   'docker-cli',
+  'docker-compose',
   'kubernetes',
   'python-kubernetes',
   'test-runners',

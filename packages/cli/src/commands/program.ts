@@ -14,6 +14,7 @@ import { addBackupCommands } from './backup-program.ts';
 import { certsHelp, runCerts } from './certs.ts';
 import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
 import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags.ts';
+import { addComposeCommands } from './compose-program.ts';
 import { addDashboardCommand } from './dashboard-program.ts';
 import { addImageCommands } from './image-program.ts';
 import { addMachineCommands } from './machine-program.ts';
@@ -34,6 +35,8 @@ export function createProgram(context: ProgramContext): Command {
   const program = new Command('flotilla')
     .description('A Kubernetes cluster in one command.')
     .version(version, '--version', 'print the version')
+    // `compose -f FILE logs -f` has two different flags.
+    .enablePositionalOptions()
     .showHelpAfterError('(use --help for usage)');
   program.commandsGroup('A local cluster:');
   addLocalCommands(program, context);
@@ -49,6 +52,7 @@ export function createProgram(context: ProgramContext): Command {
   addSchedulingCommands(program, context);
   addImageCommands(program, context);
   addDockerEnvCommand(program, context, manifest.version);
+  addComposeCommands(program, context);
   program.commandsGroup('Single components:');
   for (const { kind, summary } of daemons) program.command(kind).description(summary).allowUnknownOption();
   program.commandsGroup('Other commands:').helpCommand('help [command]', 'display help for a command');

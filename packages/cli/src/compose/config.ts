@@ -1,0 +1,48 @@
+/** `flotilla compose config`. */
+import { writeFile } from 'node:fs/promises';
+import {
+  type Project,
+  canonicalForm,
+  imageOf,
+  selectServices,
+  withoutUnusedResources,
+} from '@flotilla/compose/project';
+import { stringify } from 'yaml';
+import { type Invocation, projectOf } from './load.ts';
+
+const listings = {
+  services: (project: Project) => Object.keys(project.services),
+  volumes: (project: Project) => Object.keys(project.volumes),
+  networks: (project: Project) => Object.keys(project.networks),
+  images: (project: Project) => Object.keys(project.services).map((name) => imageOf(project, name)),
+  profiles: ({ services, disabledServices }: Project) =>
+    [...new Set(Object.values({ ...services, ...disabledServices }).flatMap(({ profiles = [] }) => profiles))].sort(),
+  environment: (project: Project) => [...project.environment].map((variable) => variable.join('=')),
+};
+
+export interface ConfigFlags extends Partial<Record<keyof typeof listings, boolean>> {
+  readonly format: 'yaml' | 'json';
+  readonly output?: string;
+  readonly quiet?: boolean;
+}
+
+export async function config(invocation: Invocation, flags: ConfigFlags): Promise<void> {
+  const selected = selectServices(await projectOf(invocation), invocation.services, { dependencies: true });
+  const project = withoutUnusedResources(selected);
+  if (flags.quiet) return;
+  const [, listing] = Object.entries(listings).find(([name]) => name in flags) ?? [];
+  if (listing) return listing(project).forEach((line) => invocation.print(line));
+  const form = canonicalForm(project);
+  await emit(flags.format === 'json' ? JSON.stringify(form, undefined, 2) : yamlText(form), flags, invocation);
+}
+
+/** Quotes what a reader of YAML 1.1 would not take for a string, such as `0440` and `yes`. */
+export function yamlText(value: unknown): string {
+  return stringify(value, { compat: 'yaml-1.1', lineWidth: 0, aliasDuplicateObjects: false }).replace(/\n$/, '');
+}
+
+/** The text may hold secrets, so only its owner can read a new file. */
+export async function emit(text: string, { output }: { output?: string }, { print }: Invocation): Promise<void> {
+  if (output === undefined) print(text);
+  else await writeFile(output, `${text}\n`, { mode: 0o600 });
+}

@@ -1,0 +1,39 @@
+/** Loads the project that the flags of `flotilla compose` name. */
+import { text } from 'node:stream/consumers';
+import { type Project, loadProject } from '@flotilla/compose/project';
+
+export interface ProjectFlags {
+  readonly file?: readonly string[];
+  readonly projectName?: string;
+  readonly projectDirectory?: string;
+  readonly envFile?: readonly string[];
+  readonly profile?: readonly string[];
+}
+
+/** What each command of `flotilla compose` gets. */
+export interface Invocation {
+  readonly projectFlags: ProjectFlags;
+  /** The services named on the command line. */
+  readonly services: readonly string[];
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly signal: AbortSignal;
+  /** Prints a line of the command's result. */
+  readonly print: (line: string) => void;
+  /** Prints a line of progress, or a warning, to standard error. */
+  readonly report: (line: string) => void;
+}
+
+export async function projectOf({ projectFlags: flags, services, env, report }: Invocation): Promise<Project> {
+  return loadProject({
+    cwd: process.cwd(),
+    env,
+    files: flags.file,
+    stdin: flags.file?.includes('-') ? await text(process.stdin) : undefined,
+    envFiles: flags.envFile,
+    name: flags.projectName,
+    directory: flags.projectDirectory,
+    profiles: flags.profile,
+    services,
+    warn: (message) => report(`warning: ${message}`),
+  });
+}

@@ -1,0 +1,142 @@
+/**
+ * A YAML document as a tree in which each value knows its file, line and key. Anchors and merge keys are resolved, and plain scalars get
+ * the types that Go's YAML library gives them: `0440` is octal, and `yes` is a string.
+ */
+import { OperatingError } from '@flotilla/base';
+import { type Path, pathText } from '@flotilla/base/schema';
+import { type Alias, LineCounter, type YAMLMap, isAlias, isMap, isScalar, isSeq, parseAllDocuments } from 'yaml';
+
+export interface Position {
+  readonly file: string;
+  readonly line: number;
+  readonly path: Path;
+}
+
+export interface Scalar {
+  readonly type: 'string' | 'number' | 'boolean' | 'null';
+  /** For a number, its decimal form. */
+  readonly text: string;
+}
+
+export type Node = Position &
+  (
+    | Scalar
+    | { readonly type: 'list'; readonly items: readonly Node[] }
+    | { readonly type: 'mapping'; readonly entries: ReadonlyMap<string, Node> }
+  );
+
+export interface Document {
+  readonly root: Node;
+  /** The keys tagged `!reset` or `!override`, whose earlier values are discarded. */
+  readonly resets: readonly Path[];
+}
+
+/** Formats a message as `compose.yaml:7: services.web.ports[0]: message`. */
+export function located({ file, line, path }: Position, message: string): string {
+  return `${file}:${line}: ${path.length > 0 ? `${pathText(path)}: ` : ''}${message}`;
+}
+
+export function invalid(position: Position, message: string): OperatingError {
+  return new OperatingError('COMPOSE_INVALID', located(position, message));
+}
+
+/** Returns the node at `path`, or its nearest ancestor. */
+export function nearest(node: Node, [key, ...rest]: Path): Node {
+  const child = node.type === 'mapping' && key !== undefined ? node.entries.get(String(key)) : undefined;
+  return child ? nearest(child, rest) : node;
+}
+
+/** Aliases can make a small file expand exponentially, or forever. */
+const maxNodes = 200_000;
+const maxDepth = 100;
+
+/** @throws OperatingError `COMPOSE_INVALID` */
+export function parseDocuments(text: string, file: string): readonly Document[] {
+  const lineCounter = new LineCounter();
+  const at = (offset: number, path: Path): Position => ({ file, line: lineCounter.linePos(offset).line, path });
+  return parseAllDocuments(text, { schema: 'failsafe', lineCounter, prettyErrors: false }).map((document) => {
+    const [error] = document.errors;
+    if (error) throw invalid(at(error.pos[0], []), error.message);
+    const resets: Path[] = [];
+    const anchored = new Map<Alias, unknown>();
+    let nodeCount = 0;
+
+    function resolved(yaml: unknown, position: Position): unknown {
+      if (++nodeCount > maxNodes || position.path.length > maxDepth)
+        throw invalid({ ...position, path: position.path.slice(0, 3) }, 'aliases expand without bound');
+      if (!isAlias(yaml)) return yaml;
+      if (!anchored.has(yaml)) anchored.set(yaml, yaml.resolve(document));
+      if (!anchored.get(yaml)) throw invalid(position, `unknown anchor "${yaml.source}"`);
+      return anchored.get(yaml);
+    }
+
+    /** A mapping's own keys win over those of `<<`, among which the first wins. */
+    function pairsOf(map: YAMLMap, position: Position, depth: number): Map<string, { value: unknown; offset: number }> {
+      if (depth > maxDepth) throw invalid(position, 'aliases expand without bound');
+      const pairs = new Map<string, { value: unknown; offset: number }>();
+      for (const pair of map.items) {
+        const key = resolved(pair.key, position);
+        if (!isScalar(key)) throw invalid(position, 'keys must be strings');
+        if (key.value !== '<<') {
+          pairs.set(String(key.value), { value: pair.value, offset: key.range?.[0] ?? 0 });
+          continue;
+        }
+        const value = resolved(pair.value, position);
+        for (const item of isSeq(value) ? value.items : [value]) {
+          const merged = resolved(item, position);
+          if (!isMap(merged)) throw invalid(position, '<< takes a mapping or a list of mappings');
+          for (const [name, one] of pairsOf(merged, position, depth + 1)) if (!pairs.has(name)) pairs.set(name, one);
+        }
+      }
+      return pairs;
+    }
+
+    /** Returns nothing for a value tagged `!reset`. */
+    function convert(source: unknown, position: Position): Node[] {
+      const yaml = resolved(source, position);
+      if (!isMap(yaml) && !isSeq(yaml) && !isScalar(yaml)) return [{ ...position, type: 'null', text: '' }];
+      if (yaml.tag === '!reset' || yaml.tag === '!override') resets.push(position.path);
+      if (yaml.tag === '!reset') return [];
+      if (isScalar(yaml)) {
+        const value = String(yaml.value);
+        const isPlain = yaml.type === 'PLAIN' && yaml.tag !== 'tag:yaml.org,2002:str';
+        return [{ ...position, ...(isPlain ? plainScalar(value) : { type: 'string', text: value }) }];
+      }
+      if (isSeq(yaml)) {
+        const items = yaml.items.flatMap((item, index) =>
+          convert(item, at((item as Alias).range?.[0] ?? 0, [...position.path, index])),
+        );
+        return [{ ...position, type: 'list', items }];
+      }
+      const entries = [...pairsOf(yaml, position, 0)].flatMap(([key, { value, offset }]) =>
+        convert(value, at(offset, [...position.path, key])).map((node) => [key, node] as const),
+      );
+      return [{ ...position, type: 'mapping', entries: new Map(entries) }];
+    }
+
+    const start = at(document.range[0], []);
+    const [root] = convert(document.contents, start);
+    if (root?.type !== 'mapping') throw invalid(start, 'the top level must be a mapping');
+    return { root, resets };
+  });
+}
+
+function plainScalar(text: string): Scalar {
+  if (/^(~|null|Null|NULL|)$/.test(text)) return { type: 'null', text: '' };
+  if (/^(true|True|TRUE|false|False|FALSE)$/.test(text)) return { type: 'boolean', text: text.toLowerCase() };
+  const digits = text.startsWith('_') ? text : text.replaceAll('_', '');
+  const [, sign, whole] = /^([-+]?)(0x[\da-f]+|0o?[0-7]+|0b[01]+|0|[1-9]\d*)$/i.exec(digits) ?? [];
+  if (whole !== undefined && whole.length < 70) {
+    const value = BigInt(whole.replace(/^0(?=\d)/, '0o'));
+    if (value < 2n ** 64n) return { type: 'number', text: String(sign === '-' ? -value : value) };
+  }
+  const isFloat = /^[-+]?(\.\d+|\d+(\.\d*)?)(e[-+]?\d+)?$/i.test(digits) && Number.isFinite(Number(digits));
+  return isFloat ? { type: 'number', text: goFloatText(Number(digits)) } : { type: 'string', text };
+}
+
+/** Formats a float as Go's `%v` does, which is what a container finds in its environment. */
+function goFloatText(value: number): string {
+  const exponential = value.toExponential();
+  const exponent = Number(exponential.split('e')[1]);
+  return exponent < -4 || exponent >= 6 ? exponential.replace(/(?<=e[-+])(?=\d$)/, '0') : String(value);
+}

@@ -1,0 +1,70 @@
+/** Compose's dialect of `.env` files, which `env_file` and `label_file` use too. */
+import { type Position, invalid } from './document.ts';
+import { type Variables, interpolate } from './interpolation.ts';
+
+const escapes: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+  $: '$$',
+  '"': '"',
+  '\\': '\\',
+};
+
+export interface DotenvFile {
+  readonly file: string;
+  readonly text: string;
+}
+
+/**
+ * Adds the file's variables to `values`. Unless it is in single quotes, a value is interpolated: from `variables`, or else from
+ * `values`. A name without a value takes that of `variables`.
+ * @throws OperatingError `COMPOSE_INVALID`
+ */
+export function readDotenv({ file, text }: DotenvFile, values: Map<string, string>, variables: Variables): void {
+  const scope = { ...variables, lookup: (name: string) => variables.lookup(name) ?? values.get(name) };
+  let offset = 0;
+  let line = 1;
+  function take(stickyPattern: RegExp): RegExpExecArray | null {
+    stickyPattern.lastIndex = offset;
+    const match = stickyPattern.exec(text);
+    offset += match?.[0].length ?? 0;
+    line += match ? match[0].split('\n').length - 1 : 0;
+    return match;
+  }
+
+  function takeValue(position: Position): string {
+    const quote = text[offset];
+    if (quote !== '"' && quote !== "'") {
+      const [unquoted = ''] = take(/[^\n]*/y)?.[0].split(' #') ?? [];
+      return interpolate(unquoted.trimEnd(), position, scope);
+    }
+    const quoted = take(quote === '"' ? /"([^"\\]*(?:\\[^][^"\\]*)*)"/y : /'([^'\\]*(?:\\[^][^'\\]*)*)'/y)?.[1];
+    if (quoted === undefined) throw invalid(position, 'unterminated quoted value');
+    if (quote === "'") return quoted.replaceAll("\\'", "'");
+    const unescaped = quoted.replace(/\\(0[0-3][0-7]{2}|.)/g, (all, code: string) =>
+      code.length > 1 ? String.fromCharCode(Number.parseInt(code, 8)) : (escapes[code] ?? all),
+    );
+    return interpolate(unescaped, position, scope);
+  }
+
+  while (offset < text.length) {
+    if (take(/\s+|#[^\n]*/y)) continue;
+    const [, name, separator] = take(/(?:export[ \t]+)?([\p{L}\p{N}_.[\]-]+)[ \t\r]*(?:([=:])[ \t]*|(?=\n|$))/uy) ?? [];
+    if (name === undefined) throw invalid({ file, line, path: [] }, 'expected NAME=value');
+    const value = separator ? takeValue({ file, line, path: [name] }) : variables.lookup(name);
+    if (value !== undefined) values.set(name, value);
+  }
+}
+
+/** Reads `format: raw`, as `docker run --env-file` does: quotes and `$` are part of the value. */
+export function readRawEnv({ text }: DotenvFile, values: Map<string, string>, variables: Variables): void {
+  for (const line of text.split(/\r?\n/)) {
+    const [, name, value = variables.lookup(name ?? '')] = /^\s*([^\s#=][^=]*)(?:=(.*))?$/.exec(line) ?? [];
+    if (name !== undefined && value !== undefined) values.set(name, value);
+  }
+}

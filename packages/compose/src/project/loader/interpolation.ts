@@ -1,0 +1,70 @@
+/** Variable substitution: `$V`, `${V}`, `${V:-default}`, `${V:?error}`, `${V:+replacement}` and their forms without the colon. */
+import { type Node, type Position, invalid } from './document.ts';
+
+export type Warn = (position: Position, message: string) => void;
+
+export interface Variables {
+  readonly lookup: (name: string) => string | undefined;
+  readonly warn: Warn;
+}
+
+const maxNesting = 100;
+
+/** Interpolates all values. Keys stay as they are. */
+export function interpolateNode(node: Node, variables: Variables): Node {
+  if (node.type === 'string') return { ...node, text: interpolate(node.text, node, variables) };
+  if (node.type === 'list') return { ...node, items: node.items.map((item) => interpolateNode(item, variables)) };
+  if (node.type !== 'mapping') return node;
+  const entries = [...node.entries].map(([key, value]) => [key, interpolateNode(value, variables)] as const);
+  return { ...node, entries: new Map(entries) };
+}
+
+/** @throws OperatingError `COMPOSE_INVALID` for malformed syntax, or a required variable without a value */
+export function interpolate(template: string, position: Position, variables: Variables, nesting = 0): string {
+  const malformed = () =>
+    invalid(position, `invalid interpolation format in ${JSON.stringify(template)}; write $$ for a literal $`);
+  const expand = (text: string): string => interpolate(text, position, variables, nesting + 1);
+  if (nesting > maxNesting) throw malformed();
+
+  function substitute(expression: string): string {
+    const [, name, colon, operator, word = ''] = /^([a-z_]\w*)(?:(:?)([-?+])(.*))?$/i.exec(expression) ?? [];
+    if (name === undefined) throw malformed();
+    const value = variables.lookup(name);
+    const isSet = value !== undefined && (value !== '' || colon !== ':');
+    if (operator === '+') return isSet ? expand(word) : '';
+    if (isSet) return value;
+    if (operator === '-') return expand(word);
+    if (operator === '?')
+      throw invalid(position, `required variable ${name} is missing a value${word && `: ${expand(word)}`}`);
+    variables.warn(position, `the ${name} variable is not set; defaulting to a blank string`);
+    return '';
+  }
+
+  const reference = /\$(?:\$|\{|[a-z_]\w*)/gi;
+  let result = '';
+  let done = 0;
+  for (let match = reference.exec(template); match; match = reference.exec(template)) {
+    result += template.slice(done, match.index);
+    if (match[0] === '${') {
+      const end = closingBrace(template, reference.lastIndex);
+      if (end < 0) throw malformed();
+      result += substitute(template.slice(reference.lastIndex, end));
+      reference.lastIndex = end + 1;
+    } else result += match[0] === '$$' ? '$' : substitute(match[0].slice(1));
+    done = reference.lastIndex;
+  }
+  return result + template.slice(done);
+}
+
+/** Returns the index of the brace that closes the one before `start`. If braces are unbalanced, it is the last one. */
+function closingBrace(text: string, start: number): number {
+  let depth = 1;
+  let last = -1;
+  for (let index = start; index < text.length && depth > 0; index++) {
+    if (text[index] === '{') depth++;
+    if (text[index] !== '}') continue;
+    depth--;
+    last = index;
+  }
+  return last;
+}

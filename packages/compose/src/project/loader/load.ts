@@ -1,0 +1,163 @@
+/** Finds a project's files, environment and name as Docker Compose does, and loads it. */
+import { existsSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { basename, dirname, join, resolve } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import type { Path } from '@flotilla/base/schema';
+import { checkConsistency } from './consistency.ts';
+import { type Node, type Position, located, nearest } from './document.ts';
+import { type Warn, interpolate } from './interpolation.ts';
+import { type Environment, type Loading, documentCache, loadModel, withEnvFiles } from './model.ts';
+import { normalized, withFilesRead } from './normalize.ts';
+import type { Project } from './project.ts';
+import type { Service } from './schema.ts';
+import { type Dictionary, dictionaryOf, entriesOf, mapValues } from './shapes.ts';
+
+export interface LoadOptions {
+  readonly cwd: string;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Default: `$COMPOSE_FILE`, or the nearest `compose.yaml` and its override. `-` stands for `stdin`. */
+  readonly files?: readonly string[] | undefined;
+  readonly stdin?: string | undefined;
+  readonly envFiles?: readonly string[] | undefined;
+  readonly name?: string | undefined;
+  readonly directory?: string | undefined;
+  readonly profiles?: readonly string[] | undefined;
+  /** Services named on the command line, whose profiles are enabled. */
+  readonly services?: readonly string[] | undefined;
+  readonly warn: (message: string) => void;
+}
+
+const defaultNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+const overrideNames = ['compose', 'docker-compose'].flatMap((stem) => [
+  `${stem}.override.yml`,
+  `${stem}.override.yaml`,
+]);
+
+/** @throws OperatingError `COMPOSE_NOT_FOUND`; `COMPOSE_INVALID`, with the file, line and key */
+export function loadProject(options: LoadOptions): Project {
+  const warned = new Set<string>();
+  const warn: Warn = (position, message) => {
+    const line = located(position, message);
+    if (!warned.has(line)) options.warn(line);
+    warned.add(line);
+  };
+  const { files, directory, environment: found } = findFiles(options, warn);
+  const documentsOf = documentCache(options.stdin);
+  const roots: Node[] = [];
+  const start = { directory, home: options.env['HOME'] ?? homedir(), warn, documentsOf, including: [], roots };
+  const name = projectName(options.name, files, { ...start, environment: found });
+  const environment = new Map([...found, ['COMPOSE_PROJECT_NAME', name]]);
+  const model = loadModel(files, { ...start, environment });
+  if (roots.length === 0) throw new OperatingError('COMPOSE_INVALID', `${files.join(', ')}: empty compose file`);
+
+  const positionOf = (path: Path): Position => {
+    const nodes = roots.map((root) => nearest(root, path));
+    return { ...nodes.reduce((best, node) => (node.path.length >= best.path.length ? node : best)), path };
+  };
+  const contextOf = (service: string) => ({
+    environment,
+    warn,
+    at: (...path: string[]) => positionOf(['services', service, ...path]),
+  });
+  const withNames = <T extends { name?: string; external?: boolean }>(resources: Dictionary<T> | undefined) =>
+    mapValues(resources, (one, key) => ({ ...one, name: one.name || (one.external ? key : `${name}_${key}`) }));
+  const all = mapValues(model.services, (service, key) => normalized(service, contextOf(key)));
+  const isEnabled = profileFilter(all, options, environment);
+  const servicesThat = (enabled: boolean) =>
+    dictionaryOf(Object.entries(all).filter(([, service]) => isEnabled(service) === enabled));
+  const usesDefault = Object.values(all).some(({ networks }) => networks && 'default' in networks);
+  const project: Project = {
+    name,
+    directory,
+    environment,
+    services: mapValues(servicesThat(true), (service, key) => withFilesRead(service, contextOf(key))),
+    disabledServices: servicesThat(false),
+    networks: withNames({ ...(usesDefault && { default: {} }), ...model.networks }),
+    volumes: withNames(model.volumes),
+    secrets: withNames(model.secrets),
+    configs: withNames(model.configs),
+    models: mapValues(model.models, (one) => one),
+    extensions: extensionsOf(roots.filter((root) => files.includes(root.file))),
+    positionOf,
+  };
+  checkConsistency(project);
+  return project;
+}
+
+/** The current directory's `.env` may set `COMPOSE_FILE`, so it is read before the files are known, and the project's after. */
+function findFiles(options: LoadOptions, warn: Warn): { files: string[]; directory: string; environment: Environment } {
+  const { cwd, env } = options;
+  const absolute = (files: readonly string[]) => files.map((file) => (file === '-' ? file : resolve(cwd, file)));
+  const directoryOf = (files: readonly string[]): string =>
+    resolve(cwd, options.directory ?? dirname(files.find((file) => file !== '-') ?? '.'));
+  const envFiles = absolute(options.envFiles?.length ? options.envFiles : listIn(env['COMPOSE_ENV_FILES'], ','));
+  const withDotenv = (environment: Environment, directory: string): Environment =>
+    envFiles.length === 0 && /^(1|t|true)$/i.test(env['COMPOSE_DISABLE_ENV_FILE'] ?? '')
+      ? environment
+      : withEnvFiles(environment, { files: envFiles, directory, warn });
+
+  const shell = new Map(Object.entries(env).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
+  const early = withDotenv(shell, directoryOf(options.files ?? []));
+  const named = options.files?.length
+    ? options.files
+    : listIn(early.get('COMPOSE_FILE'), early.get('COMPOSE_PATH_SEPARATOR') || ':');
+  const files = named.length > 0 ? absolute(named) : defaultFiles(directoryOf([]));
+  const directory = directoryOf(files);
+  return { files, directory, environment: withDotenv(early, directory) };
+}
+
+const listIn = (text: string | undefined, separator: string): string[] =>
+  (text ?? '').split(separator).flatMap((item) => item.trim() || []);
+
+function defaultFiles(start: string): string[] {
+  for (let directory = start; ; directory = dirname(directory)) {
+    const first = (names: readonly string[]) => names.map((name) => join(directory, name)).find(existsSync) ?? [];
+    if (first(defaultNames).length > 0) return [first(defaultNames), first(overrideNames)].flat();
+    if (directory === dirname(directory))
+      throw new OperatingError('COMPOSE_NOT_FOUND', `no compose.yaml in ${start} or above it: name a file with -f`);
+  }
+}
+
+function projectName(flag: string | undefined, files: readonly string[], loading: Loading): string {
+  const { environment, warn } = loading;
+  const normalize = (name: string): string =>
+    name
+      .toLowerCase()
+      .replace(/[^a-z0-9_-]/g, '')
+      .replace(/^[_-]+/, '');
+  const node = files
+    .flatMap((file) => loading.documentsOf(file).map(({ root }) => entriesOf(root).get('name')))
+    .findLast((one) => one?.type === 'string' && one.text !== '');
+  const written = (): string =>
+    node?.type === 'string' ? interpolate(node.text, node, { lookup: (name) => environment.get(name), warn }) : '';
+  const name =
+    flag || environment.get('COMPOSE_PROJECT_NAME') || normalize(written()) || normalize(basename(loading.directory));
+  if (name !== '' && name === normalize(name)) return name;
+  throw new OperatingError(
+    'COMPOSE_INVALID',
+    `invalid project name "${name}": give one with -p, of lowercase letters, digits, - and _, that begins with a letter or digit`,
+  );
+}
+
+function profileFilter(services: Dictionary<Service>, options: LoadOptions, environment: Environment) {
+  const active = new Set(
+    options.profiles?.length ? options.profiles : listIn(environment.get('COMPOSE_PROFILES'), ','),
+  );
+  const isEnabled = ({ profiles = [] }: Service): boolean =>
+    profiles.length === 0 || active.has('*') || profiles.some((profile) => active.has(profile));
+  const named = (options.services ?? []).flatMap((name) => services[name] ?? []).filter((one) => !isEnabled(one));
+  for (const profile of named.flatMap(({ profiles = [] }) => profiles)) active.add(profile);
+  return isEnabled;
+}
+
+function extensionsOf(roots: readonly Node[]): Dictionary<unknown> {
+  const entries = roots.flatMap((root) => [...entriesOf(root)]).filter(([key]) => key.startsWith('x-'));
+  return dictionaryOf(entries.map(([key, node]) => [key, plainValue(node)]));
+}
+
+function plainValue(node: Node): unknown {
+  if (node.type === 'list') return node.items.map(plainValue);
+  if (node.type === 'mapping') return Object.fromEntries([...node.entries].map(([key, one]) => [key, plainValue(one)]));
+  return node.type === 'string' ? node.text : JSON.parse(node.text || 'null');
+}

@@ -1,0 +1,157 @@
+/**
+ * Merges Compose files into one model. Each document is interpolated and read by itself; then its `include`s go under it, its `extends`
+ * are resolved, and the result goes over the documents before it.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { OperatingError, codeOf, isRecord, messageOf } from '@flotilla/base';
+import type { Path } from '@flotilla/base/schema';
+import { type Document, type Node, type Position, invalid, nearest, parseDocuments } from './document.ts';
+import { readDotenv } from './dotenv.ts';
+import { type Warn, interpolateNode } from './interpolation.ts';
+import { absolutePath } from './scalars.ts';
+import { type Model, type Service, composeFile, service as serviceShape } from './schema.ts';
+import { type Reading, dictionaryOf, mapValues, merged } from './shapes.ts';
+
+export type Environment = ReadonlyMap<string, string>;
+
+export interface Loading extends Reading {
+  readonly environment: Environment;
+  /** Parses a file, or returns its cached documents. `from` is where it was named. */
+  readonly documentsOf: (file: string, from?: Position) => readonly Document[];
+  /** The files whose `include`s are being loaded. */
+  readonly including: readonly string[];
+  /** Collects the interpolated documents, in the order in which they take effect. */
+  readonly roots: Node[];
+}
+
+/** @throws OperatingError `COMPOSE_INVALID` */
+export function readText(file: string, from?: Position): string {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch (error) {
+    const message = codeOf(error) === 'ENOENT' ? `${file} does not exist` : `can't read ${file}: ${messageOf(error)}`;
+    throw from ? invalid(from, message) : new OperatingError('COMPOSE_INVALID', message, { cause: error });
+  }
+}
+
+export function documentCache(stdin: string | undefined): Loading['documentsOf'] {
+  const cache = new Map<string, readonly Document[]>();
+  return (file, from) => {
+    const documents = cache.get(file) ?? parseDocuments(file === '-' ? (stdin ?? '') : readText(file, from), file);
+    cache.set(file, documents);
+    return documents;
+  };
+}
+
+/** Adds the variables of `files`, or else of the directory's `.env`. Those that are set already win. */
+export function withEnvFiles(
+  environment: Environment,
+  source: { files: readonly string[]; directory: string; warn: Warn; from?: Position },
+): Environment {
+  const files = source.files.length > 0 ? source.files : [join(source.directory, '.env')].filter(existsSync);
+  const values = new Map<string, string>();
+  const variables = { lookup: (name: string) => environment.get(name), warn: source.warn };
+  for (const file of files) {
+    // A Python virtual environment is often called .env.
+    if (!existsSync(`${file}/.`)) readDotenv({ file, text: readText(file, source.from) }, values, variables);
+  }
+  return new Map([...values, ...environment]);
+}
+
+export function loadModel(files: readonly string[], loading: Loading, from?: Position): Model {
+  let model: Model = {};
+  for (const file of files) {
+    if (from && loading.including.includes(file))
+      throw invalid(from, `include cycle: ${[...loading.including, file].join(' includes ')}`);
+    for (const parsed of loading.documentsOf(file, from)) {
+      const document = interpolated(parsed, loading);
+      const own = readDocument(document, { ...loading, including: [...loading.including, file] });
+      model = merged(composeFile, without(model, document.resets), own);
+    }
+  }
+  return withDirectoryDefaults(model, loading);
+}
+
+function interpolated({ root, resets }: Document, { environment, warn }: Loading): Document {
+  return { root: interpolateNode(root, { lookup: (name) => environment.get(name), warn }), resets };
+}
+
+function readDocument(document: Document, loading: Loading): Model {
+  const { root, resets } = document;
+  const { include = [], version, ...own } = composeFile.read(root, loading);
+  if (version !== undefined) loading.warn(nearest(root, ['version']), 'obsolete and ignored; remove it');
+  const from = nearest(root, ['include']);
+  let included: Model = {};
+  for (const { path: files, env_file: envFiles = [], project_directory: given } of include) {
+    const directory = given ?? dirname(files[0] ?? '');
+    const environment = withEnvFiles(loading.environment, { files: envFiles, directory, warn: loading.warn, from });
+    included = merged(composeFile, included, loadModel(files, { ...loading, directory, environment }, from));
+  }
+  loading.roots.push(root);
+  const model = merged(composeFile, without(included, resets), own);
+  const source = { ...document, serviceNamed: (name: string) => model.services?.[name] };
+  return { ...model, services: mapValues(model.services, (one, name) => extended({ name, one, source }, loading, [])) };
+}
+
+/** A document in which `extends` looks for a service. */
+interface Source extends Document {
+  readonly serviceNamed: (name: string) => Service | undefined;
+}
+
+/** @param chain the services that extend this one */
+function extended(
+  { name, one, source }: { name: string; one: Service; source: Source },
+  loading: Loading,
+  chain: readonly string[],
+): Service {
+  const { extends: reference, ...own } = one;
+  if (!reference) return one;
+  const position = nearest(source.root, ['services', name, 'extends']);
+  const link = `${name} in ${source.root.file}`;
+  if (chain.includes(link)) throw invalid(position, `circular reference: ${[...chain, link].join(' extends ')}`);
+  const baseSource = reference.file === undefined ? source : sourceOf(reference.file, position, loading);
+  const base = baseSource.serviceNamed(reference.service);
+  if (!base) throw invalid(position, `no service "${reference.service}" in ${baseSource.root.file}`);
+  const resets = source.resets
+    .filter((path) => path[0] === 'services' && path[1] === name)
+    .map((path) => path.slice(2));
+  const whole = extended({ name: reference.service, one: base, source: baseSource }, loading, [...chain, link]);
+  return merged(serviceShape, without(whole, resets), own);
+}
+
+/** Only the services that are extended are read, with paths relative to their own file. */
+function sourceOf(file: string, from: Position, loading: Loading): Source {
+  const [parsed] = loading.documentsOf(file, from);
+  if (!parsed) throw invalid(from, `${file} is empty`);
+  const document = interpolated(parsed, loading);
+  function serviceNamed(name: string): Service | undefined {
+    const node = nearest(document.root, ['services', name]);
+    return node.path.length === 2 ? serviceShape.read(node, { ...loading, directory: dirname(file) }) : undefined;
+  }
+  return { ...document, serviceNamed };
+}
+
+function without<T>(value: T, paths: readonly Path[]): T {
+  if (!isRecord(value) || paths.length === 0) return value;
+  const entries = Object.entries(value).flatMap(([key, child]) => {
+    const below = paths.filter((path) => path[0] === key).map((path) => path.slice(1));
+    return below.some((path) => path.length === 0) ? [] : [[key, without(child, below)] as const];
+  });
+  return dictionaryOf(entries) as T;
+}
+
+/** Applies the defaults that depend on the project's directory, which an included project has of its own. */
+function withDirectoryDefaults(model: Model, reading: Reading): Model {
+  return {
+    ...model,
+    services: mapValues(model.services, (one) =>
+      one.build ? { ...one, build: { context: reading.directory, ...one.build } } : one,
+    ),
+    volumes: mapValues(model.volumes, (volume) => {
+      const { o, device } = volume.driver_opts ?? {};
+      if (volume.driver !== 'local' || o !== 'bind' || device === undefined) return volume;
+      return { ...volume, driver_opts: { ...volume.driver_opts, device: absolutePath(device, reading) } };
+    }),
+  };
+}

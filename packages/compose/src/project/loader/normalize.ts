@@ -1,0 +1,74 @@
+/** Makes explicit what a merged service implies: defaults, implicit dependencies, and the contents of its `env_file`s. */
+import { existsSync } from 'node:fs';
+import { type Position, invalid } from './document.ts';
+import { readDotenv, readRawEnv } from './dotenv.ts';
+import type { Warn } from './interpolation.ts';
+import { type Environment, readText } from './model.ts';
+import type { Service } from './schema.ts';
+import { type Dictionary, dictionaryOf, isZero, mapValues } from './shapes.ts';
+
+export interface ServiceContext {
+  readonly environment: Environment;
+  readonly warn: Warn;
+  /** Returns the position of a key of this service. */
+  readonly at: (...path: string[]) => Position;
+}
+
+const resolved = (variables: Dictionary<string | null> | undefined, environment: Environment) =>
+  mapValues(variables, (value, name) => value ?? environment.get(name) ?? null);
+
+export function normalized(service: Service, { environment, at }: ServiceContext): Service {
+  const { build, deploy, scale, secrets } = service;
+  const joinsDefault = isZero(service.networks) && !service.network_mode && !service.provider;
+  const declared = mapValues(service.depends_on, (dependency, name) => {
+    if (!dependency.condition) throw invalid(at('depends_on', name), 'condition is required');
+    return { required: true, ...dependency };
+  });
+  return {
+    ...service,
+    environment: resolved(service.environment, environment),
+    depends_on: dictionaryOf([...impliedDependencies(service), ...Object.entries(declared)]),
+    ...(joinsDefault && { networks: dictionaryOf([['default', null]]) }),
+    ...(service.pull_policy === 'if_not_present' && { pull_policy: 'missing' }),
+    ...(deploy && scale !== undefined && { deploy: { replicas: scale, ...deploy } }),
+    ...(secrets && { secrets: secrets.map((secret) => ({ target: `/run/secrets/${secret.source}`, ...secret })) }),
+    ...(build && {
+      build: {
+        ...(!build.dockerfile_inline && { dockerfile: 'Dockerfile' }),
+        ...build,
+        args: dictionaryOf(Object.entries(resolved(build.args, environment)).filter(([, value]) => value !== null)),
+      },
+    }),
+  };
+}
+
+function impliedDependencies(service: Service) {
+  const on = (name: string, restart: boolean) =>
+    [name.split(':')[0] ?? '', { condition: 'service_started', restart, required: true }] as const;
+  const namespaces = [service.network_mode, service.ipc, service.pid, service.uts];
+  return [
+    ...(service.volumes_from ?? []).filter((one) => !one.startsWith('container:')).map((one) => on(one, false)),
+    ...namespaces.flatMap((mode) => (mode?.startsWith('service:') ? [on(mode.slice('service:'.length), true)] : [])),
+    ...(service.links ?? []).map((link) => on(link, true)),
+  ];
+}
+
+/** Reads `env_file` and `label_file`, over which `environment` and `labels` win. */
+export function withFilesRead({ env_file: envFiles = [], ...service }: Service, context: ServiceContext): Service {
+  const { warn, at } = context;
+  const lookup = (name: string) => context.environment.get(name) ?? service.environment?.[name] ?? undefined;
+  const environment = new Map<string, string>();
+  for (const { path: file, required, format } of envFiles) {
+    if (required === false && !existsSync(file)) continue;
+    const read = format === 'raw' ? readRawEnv : readDotenv;
+    read({ file, text: readText(file, at('env_file')) }, environment, { lookup, warn });
+  }
+  const labels = new Map<string, string>();
+  for (const file of service.label_file ?? [])
+    readDotenv({ file, text: readText(file, at('label_file')) }, labels, { lookup: () => undefined, warn });
+  return {
+    ...service,
+    environment: dictionaryOf([...environment, ...Object.entries(service.environment ?? {})]),
+    labels: dictionaryOf([...labels, ...Object.entries(service.labels ?? {})]),
+  };
+}

@@ -1,0 +1,81 @@
+/** A loaded project, and the questions that commands ask of it. */
+import { OperatingError } from '@flotilla/base';
+import type { Path } from '@flotilla/base/schema';
+import type { Position } from './document.ts';
+import { type Model, type Service, composeFile } from './schema.ts';
+import { type Dictionary, dictionaryOf, mapValues, printed } from './shapes.ts';
+
+export const resourceKinds = ['networks', 'volumes', 'secrets', 'configs', 'models'] as const;
+export type ResourceKind = (typeof resourceKinds)[number];
+
+export interface Project extends Required<Pick<Model, 'name' | 'services' | ResourceKind>> {
+  readonly directory: string;
+  /** The shell's variables over those of `.env`. */
+  readonly environment: ReadonlyMap<string, string>;
+  /** The services that no active profile enables, or that were not selected. */
+  readonly disabledServices: Dictionary<Service>;
+  /** The top-level `x-` keys. */
+  readonly extensions: Dictionary<unknown>;
+  /** Returns where a key was last set, or its nearest ancestor. */
+  readonly positionOf: (path: Path) => Position;
+}
+
+/** Returns the image that a service runs. One that is only built is named as Compose names it. */
+export const imageOf = (project: Project, name: string): string =>
+  project.services[name]?.image || `${project.name}-${name}`.toLowerCase();
+
+/** @throws OperatingError `COMPOSE_NO_SERVICE` */
+export function serviceOf(project: Project, name: string): Service {
+  const service = project.services[name];
+  if (service) return service;
+  const known = Object.keys({ ...project.services, ...project.disabledServices }).join(', ');
+  throw new OperatingError('COMPOSE_NO_SERVICE', `no such service: ${name} (the project has ${known || 'none'})`);
+}
+
+/** Disables all services but the named ones and, if asked, those that they depend on. No names means all. */
+export function selectServices(
+  project: Project,
+  names: readonly string[],
+  options: { dependencies: boolean },
+): Project {
+  if (names.length === 0) return project;
+  const selected = new Set(names);
+  for (const name of selected) {
+    const dependencies = Object.keys(serviceOf(project, name).depends_on ?? {});
+    if (options.dependencies) for (const other of dependencies) if (other in project.services) selected.add(other);
+  }
+  const all = Object.entries({ ...project.services, ...project.disabledServices });
+  const only = <T>(values: Dictionary<T> = {}) =>
+    dictionaryOf(Object.entries(values).filter(([name]) => selected.has(name)));
+  return {
+    ...project,
+    services: mapValues(only(project.services), (service) => ({ ...service, depends_on: only(service.depends_on) })),
+    disabledServices: dictionaryOf(all.filter(([name]) => !selected.has(name))),
+  };
+}
+
+/** Returns the names of the top-level resources that a service uses. */
+export function resourcesUsedBy(service: Service): Readonly<Record<ResourceKind, readonly string[]>> {
+  return {
+    networks: Object.keys(service.networks ?? {}),
+    volumes: (service.volumes ?? []).flatMap(({ type, source }) => (type === 'volume' && source ? [source] : [])),
+    secrets: [...(service.secrets ?? []), ...(service.build?.secrets ?? [])].map(({ source }) => source),
+    configs: (service.configs ?? []).map(({ source }) => source),
+    models: Object.keys(service.models ?? {}),
+  };
+}
+
+export function withoutUnusedResources(project: Project): Project {
+  const used = Object.values(project.services).map(resourcesUsedBy);
+  const kept = resourceKinds.map((kind) => {
+    const names = new Set(used.flatMap((one) => one[kind]));
+    return [kind, dictionaryOf(Object.entries<unknown>(project[kind]).filter(([name]) => names.has(name)))] as const;
+  });
+  return { ...project, ...Object.fromEntries(kept) };
+}
+
+/** Returns what `docker compose config` prints. Each `$` is doubled, so that the result can be loaded again. */
+export function canonicalForm(project: Project): unknown {
+  const document = { ...(printed<Model>(composeFile, project) as object), ...project.extensions };
+  return JSON.parse(JSON.stringify(document).replaceAll('$', () => '$$'));
+}

@@ -1,0 +1,94 @@
+/** The shapes of single values. Numbers and booleans may be written as strings, since that is what interpolation yields. */
+import { isAbsolute, join, resolve } from 'node:path';
+import { durationMs } from '@flotilla/base';
+import { type Node, invalid } from './document.ts';
+import type { Reading, Shape } from './shapes.ts';
+
+/** @param parse returns undefined for a text that is not `meaning` */
+function scalar<T>(meaning: string, parse: (text: string, node: Node) => T | undefined): Shape<T> {
+  return {
+    read(node) {
+      const value = 'text' in node ? parse(node.text, node) : undefined;
+      if (value !== undefined) return value;
+      throw invalid(node, `must be ${meaning}, not ${'text' in node ? JSON.stringify(node.text) : `a ${node.type}`}`);
+    },
+  };
+}
+
+export const string = scalar('a string (quote it)', (text, node) => (node.type === 'string' ? text : undefined));
+
+/** Any scalar, as text. */
+export const text = scalar('a string, a number or a boolean', (value) => value);
+
+export const matching = (pattern: RegExp, meaning: string): Shape<string> =>
+  scalar(meaning, (value) => (pattern.test(value) ? value : undefined));
+
+export const oneOf = <const T extends string>(...choices: T[]): Shape<T> =>
+  scalar(`one of ${choices.join(', ')}`, (value) => choices.find((choice) => choice === value));
+
+export const boolean = scalar('true or false', (value) =>
+  /^(true|y|yes|on|false|n|no|off)$/i.test(value) ? /^(t|y|on)/i.test(value) : undefined,
+);
+
+export const integer = scalar('an integer', (value) => (/^[-+]?\d{1,15}$/.test(value) ? Number(value) : undefined));
+
+export const count = scalar('a non-negative integer', (value) =>
+  /^\d{1,15}$/.test(value) ? Number(value) : undefined,
+);
+
+export const float = scalar('a number', (value) =>
+  value.trim() !== '' && Number.isFinite(Number(value)) ? Number(value) : undefined,
+);
+
+export const deviceCount = scalar('all or an integer', (value) =>
+  value === 'all' ? -1 : /^-?\d+$/.test(value) ? Number(value) : undefined,
+);
+
+/** In a string, the digits are octal. */
+export const fileMode: Shape<number> = {
+  ...scalar('a file mode such as 0440', (value, node) => {
+    if (node.type === 'number') return /^\d+$/.test(value) ? Number(value) : undefined;
+    return /^[0-7]+$/.test(value) ? Number.parseInt(value, 8) : undefined;
+  }),
+  print: (mode) => `0${mode.toString(8)}`,
+  printsZero: true,
+};
+
+/** Returns the bytes of a size such as `512m` or `1.5GiB`. All units are powers of 1024. */
+export function parseBytes(size: string): number | undefined {
+  const [, number, unit] = /^(-1|\d+(?:\.\d*)?|\.\d+) ?(?:([kmgtp])(?:i?b)?|b)?$/.exec(size.toLowerCase()) ?? [];
+  return number === undefined ? undefined : Math.trunc(Number(number) * 1024 ** ' kmgtp'.indexOf(unit ?? ' '));
+}
+
+export const bytes: Shape<number> = { ...scalar('a size such as 512m', parseBytes), print: String };
+
+/** In milliseconds. Compose adds days and weeks to Go's units. */
+export const duration: Shape<number> = {
+  ...scalar('a duration such as 1m30s', (value) =>
+    durationMs(
+      value.replace(/(?<![\d.])([\d.]+)([dw])/g, (_, n: string, unit) => `${Number(n) * (unit === 'd' ? 24 : 168)}h`),
+    ),
+  ),
+  print(ms) {
+    const decimal = (value: number, digits: number): number => Number(value.toFixed(digits));
+    if (ms === 0) return '0s';
+    if (ms < 1e-3) return `${Math.round(ms * 1e6)}ns`;
+    if (ms < 1) return `${decimal(ms * 1e3, 3)}µs`;
+    if (ms < 1000) return `${decimal(ms, 6)}ms`;
+    const minutes = Math.floor(ms / 60_000);
+    const hours = minutes >= 60 ? `${Math.floor(minutes / 60)}h` : '';
+    return `${hours}${minutes > 0 ? `${minutes % 60}m` : ''}${decimal((ms % 60_000) / 1000, 9)}s`;
+  },
+};
+
+export function absolutePath(given: string, { directory, home }: Pick<Reading, 'directory' | 'home'>): string {
+  if (given.startsWith('~')) return resolve(join(home, given.slice(1)));
+  return isAbsolute(given) ? given : resolve(directory, given);
+}
+
+export const path: Shape<string> = { read: (node, reading) => absolutePath(string.read(node, reading), reading) };
+
+/** A build context is a path, unless it is a URL, a Git repository or another service. */
+export function contextPath(given: string, reading: Reading): string {
+  return /:\/\/|^(git@|github\.com\/|service:)/.test(given) ? given : absolutePath(given, reading);
+}

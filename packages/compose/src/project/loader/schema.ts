@@ -1,0 +1,454 @@
+/**
+ * Every key of the Compose Specification, as Docker Compose 5.5 reads, merges and prints it. Canonical values keep the file's key names.
+ * Paths are absolute, durations are milliseconds, and sizes are bytes.
+ */
+import { type Node, invalid } from './document.ts';
+import {
+  absolutePath,
+  boolean,
+  bytes,
+  contextPath,
+  count,
+  deviceCount,
+  duration,
+  fileMode,
+  float,
+  integer,
+  matching,
+  oneOf,
+  path,
+  string,
+  text,
+} from './scalars.ts';
+import {
+  type Reading,
+  type Shape,
+  type ValueOf,
+  always,
+  dictionary,
+  entriesOf,
+  itemsOf,
+  list,
+  merged,
+  nullable,
+  orOne,
+  orShort,
+  printed,
+  replaced,
+  struct,
+  unique,
+  withZero,
+} from './shapes.ts';
+import { cleanPath, parseDevice, parseHosts, parseMount, parsePorts, splitWords } from './short-syntax.ts';
+
+function assignment(item: string): readonly [name: string, value: string | null] {
+  const at = item.indexOf('=');
+  return at < 0 ? [item, null] : [item.slice(0, at), item.slice(at + 1)];
+}
+
+const strings = list(string);
+const stringSet = unique(strings);
+const labels = dictionary(text, (item) => [assignment(item)[0], assignment(item)[1] ?? '']);
+/** A name without a value is `null`, until it is looked up in the project's environment. */
+const variables = dictionary(replaced(nullable(text)), assignment);
+const command = always(replaced(orShort(nullable(strings), splitWords)), null);
+
+const hosts = unique<string>({
+  read: (node, reading) =>
+    node.type === 'list'
+      ? node.items.flatMap((item) => parseHosts(string.read(item, reading), item))
+      : [...entriesOf(node)].flatMap(([host, addresses]) =>
+          orOne(strings)
+            .read(addresses, reading)
+            .flatMap((address) => parseHosts(`${host}=${address}`, addresses)),
+        ),
+  print: (entries) => entries.toSorted(),
+});
+
+const softAndHard = struct({ soft: integer, hard: integer }, ['soft', 'hard']);
+const ulimits = dictionary<number | ValueOf<typeof softAndHard>>({
+  read: (node, reading) => (node.type === 'mapping' ? softAndHard : integer).read(node, reading),
+  print: (limit) => (typeof limit === 'number' ? limit || {} : printed(softAndHard, limit)),
+});
+
+const fileReference = orShort(
+  struct({ source: string, target: string, uid: string, gid: string, mode: fileMode }, ['source']),
+  (source) => ({ source }),
+);
+const fileReferences = (directory: string) =>
+  unique(list(fileReference), ({ source, target }) => target ?? `${directory}/${source}`);
+
+const context: Shape<string> = { read: (node, reading) => contextPath(string.read(node, reading), reading) };
+const sshKeys = dictionary(text, (item) => [assignment(item)[0], assignment(item)[1] ?? '']);
+const build = struct({
+  context,
+  dockerfile: string,
+  dockerfile_inline: string,
+  entitlements: strings,
+  args: variables,
+  provenance: text,
+  sbom: text,
+  ssh: { ...sshKeys, print: (keys: object) => Object.entries(keys).map((key) => key.filter(Boolean).join('=')) },
+  labels,
+  cache_from: strings,
+  cache_to: strings,
+  no_cache: boolean,
+  no_cache_filter: orOne(strings),
+  additional_contexts: dictionary(context, (item, _, reading) => {
+    const [name, value] = assignment(item);
+    return [name, contextPath(value ?? '', reading)];
+  }),
+  pull: boolean,
+  extra_hosts: hosts,
+  isolation: string,
+  network: string,
+  target: string,
+  secrets: list(fileReference),
+  shm_size: bytes,
+  tags: stringSet,
+  ulimits,
+  platforms: stringSet,
+  privileged: boolean,
+});
+
+const hookFields = { command, user: string, privileged: boolean, working_dir: string, environment: variables };
+const hook = struct(hookFields, ['command']);
+const watchRule = struct(
+  {
+    path,
+    action: oneOf('rebuild', 'sync', 'restart', 'sync+restart', 'sync+exec'),
+    target: string,
+    exec: always(hook, { command: null }),
+    include: orOne(strings),
+    ignore: orOne(strings),
+    initial_sync: boolean,
+  },
+  ['path', 'action'],
+);
+
+/** Compose prints these with the names of its Go fields. */
+function capitalized<T>(shape: Shape<T>): Shape<T> {
+  const capitalize = ([key, value]: [string, unknown]) => [key.replace(/^./, (c) => c.toUpperCase()), value] as const;
+  return {
+    ...shape,
+    print: (value) => Object.fromEntries(Object.entries(printed(shape, value) as object).map(capitalize)),
+  };
+}
+const deviceRates = list(capitalized(struct({ path: string, rate: bytes })));
+
+const deviceRequest = struct({
+  capabilities: strings,
+  driver: string,
+  count: deviceCount,
+  device_ids: strings,
+  options: labels,
+});
+const deviceRequests = list<ValueOf<typeof deviceRequest>>({
+  ...deviceRequest,
+  read(node, reading) {
+    const request = deviceRequest.read(node, reading);
+    if (request.device_ids && 'count' in request) throw invalid(node, 'count and device_ids are mutually exclusive');
+    return request.device_ids ? request : { count: -1, ...request };
+  },
+});
+
+const updateConfig = struct({
+  parallelism: withZero(count),
+  delay: duration,
+  failure_action: string,
+  monitor: duration,
+  max_failure_ratio: float,
+  order: oneOf('start-first', 'stop-first'),
+});
+const resources = struct({
+  limits: struct({ cpus: float, memory: bytes, pids: integer }),
+  reservations: struct({
+    cpus: float,
+    memory: bytes,
+    devices: deviceRequests,
+    generic_resources: list(struct({ discrete_resource_spec: struct({ kind: string, value: withZero(integer) }) })),
+  }),
+});
+const deploy = struct({
+  mode: string,
+  replicas: withZero(count),
+  labels,
+  update_config: updateConfig,
+  rollback_config: updateConfig,
+  resources: always(resources, {}),
+  restart_policy: struct({
+    condition: string,
+    delay: withZero(duration),
+    max_attempts: withZero(count),
+    window: withZero(duration),
+  }),
+  placement: always(
+    struct({ constraints: strings, preferences: list(struct({ spread: string })), max_replicas_per_node: count }),
+    {},
+  ),
+  endpoint_mode: string,
+});
+
+const dependency = struct({
+  condition: oneOf('service_started', 'service_healthy', 'service_completed_successfully'),
+  restart: boolean,
+  required: withZero(boolean),
+});
+
+const envFile = orShort(struct({ path, required: boolean, format: oneOf('raw') }, ['path']), (given, _, reading) => ({
+  path: absolutePath(given, reading),
+}));
+
+const healthcheck = struct({
+  test: replaced(orShort(strings, (line) => ['CMD-SHELL', line])),
+  timeout: withZero(duration),
+  interval: withZero(duration),
+  retries: withZero(count),
+  start_period: withZero(duration),
+  start_interval: withZero(duration),
+  disable: boolean,
+});
+
+const logging = struct({ driver: string, options: dictionary(text) });
+type Logging = ValueOf<typeof logging>;
+/** One driver's options mean nothing to another. */
+const mergeLogging = (base: Logging, override: Logging): Logging =>
+  base.driver && override.driver && base.driver !== override.driver ? override : merged(logging, base, override);
+
+const attachment = struct({
+  aliases: stringSet,
+  driver_opts: dictionary(text),
+  gw_priority: integer,
+  interface_name: string,
+  ipv4_address: string,
+  ipv6_address: string,
+  link_local_ips: stringSet,
+  mac_address: string,
+  priority: integer,
+});
+
+const port = struct(
+  {
+    name: string,
+    mode: string,
+    host_ip: string,
+    target: count,
+    published: text,
+    protocol: string,
+    app_protocol: string,
+  },
+  ['target'],
+);
+export type Port = ValueOf<typeof port>;
+const readPorts = (item: Node, reading: Reading): Port[] =>
+  item.type === 'mapping'
+    ? [{ mode: 'ingress', protocol: 'tcp', ...port.read(item, reading) }]
+    : parsePorts(text.read(item, reading), item);
+const ports = unique<Port>(
+  { ...list(port), read: (node, reading) => itemsOf(node).flatMap((item) => readPorts(item, reading)) },
+  (one) => [one.host_ip ?? '0.0.0.0', one.published, one.target, one.protocol].join(' '),
+);
+
+const bindOptions = struct({
+  selinux: oneOf('z', 'Z'),
+  propagation: string,
+  /** Default: true, if there is a `bind` at all. */
+  create_host_path: withZero(boolean),
+  recursive: oneOf('enabled', 'disabled', 'writable', 'readonly'),
+});
+const longMount = struct(
+  {
+    type: oneOf('bind', 'volume', 'tmpfs', 'cluster', 'npipe', 'image'),
+    source: string,
+    target: string,
+    read_only: boolean,
+    consistency: string,
+    bind: {
+      ...bindOptions,
+      print: ({ create_host_path: creates, ...rest }: ValueOf<typeof bindOptions>) =>
+        printed(bindOptions, creates === false ? { ...rest, create_host_path: false } : rest),
+    },
+    volume: struct({ labels, nocopy: boolean, subpath: string }),
+    tmpfs: struct({ size: bytes, mode: count }),
+    image: struct({ subpath: string }),
+  },
+  ['type', 'target'],
+);
+export type Mount = ValueOf<typeof longMount>;
+function readLongMount(node: Node, reading: Reading): Mount {
+  const mount = longMount.read(node, reading);
+  const target = cleanPath(mount.target);
+  if (mount.type !== 'bind') return { ...mount, target };
+  if (!mount.source) throw invalid(node, 'a bind mount needs a source');
+  return { ...mount, target, source: absolutePath(mount.source, reading) };
+}
+
+export const service = struct({
+  annotations: labels,
+  attach: withZero(boolean),
+  blkio_config: struct({
+    weight: count,
+    weight_device: list(capitalized(struct({ path: string, weight: count }))),
+    device_read_bps: deviceRates,
+    device_read_iops: deviceRates,
+    device_write_bps: deviceRates,
+    device_write_iops: deviceRates,
+  }),
+  build: orShort(build, (given, _, reading) => ({ context: contextPath(given, reading) })),
+  cap_add: stringSet,
+  cap_drop: stringSet,
+  cgroup: oneOf('host', 'private'),
+  cgroup_parent: string,
+  command,
+  configs: fileReferences(''),
+  container_name: matching(/[a-zA-Z0-9][\w.-]+/, 'a name of two or more letters, digits, _, . and -'),
+  cpu_count: count,
+  cpu_percent: float,
+  cpu_period: integer,
+  cpu_quota: integer,
+  cpu_rt_period: integer,
+  cpu_rt_runtime: integer,
+  cpu_shares: integer,
+  cpus: float,
+  cpuset: string,
+  credential_spec: struct({ config: string, file: string, registry: string }),
+  depends_on: dictionary(dependency, (name) => [name, { condition: 'service_started', required: true }] as const),
+  deploy,
+  develop: struct({ watch: list(watchRule) }),
+  device_cgroup_rules: strings,
+  devices: unique(
+    list(orShort(struct({ source: string, target: string, permissions: string }, ['source', 'target']), parseDevice)),
+    (device) => device.target,
+  ),
+  dns: orShort(stringSet, (address) => (address === '' ? [] : [address])),
+  dns_opt: stringSet,
+  dns_search: orOne(stringSet),
+  domainname: string,
+  entrypoint: command,
+  env_file: orOne(unique(list(envFile), (file) => file.path)),
+  environment: variables,
+  expose: unique(list(text)),
+  extends: orShort(struct({ service: string, file: path }, ['service']), (name) => ({ service: name })),
+  external_links: strings,
+  extra_hosts: hosts,
+  gpus: orShort(deviceRequests, (_, node, reading) => [{ count: deviceCount.read(node, reading) }]),
+  group_add: list(text),
+  healthcheck,
+  hostname: string,
+  image: string,
+  init: withZero(boolean),
+  ipc: string,
+  isolation: string,
+  label_file: orOne(list(path)),
+  labels,
+  links: stringSet,
+  logging: { ...logging, merge: mergeLogging },
+  mac_address: string,
+  mem_limit: bytes,
+  mem_reservation: bytes,
+  mem_swappiness: bytes,
+  memswap_limit: bytes,
+  models: dictionary(nullable(struct({ endpoint_var: string, model_var: string })), (name) => [name, null]),
+  network_mode: string,
+  networks: dictionary(nullable(attachment), (name) => [name, null]),
+  oom_kill_disable: boolean,
+  oom_score_adj: integer,
+  pid: string,
+  pids_limit: integer,
+  platform: string,
+  ports,
+  post_start: list(hook),
+  pre_start: list(struct({ ...hookFields, image: string, per_replica: boolean })),
+  pre_stop: list(hook),
+  privileged: boolean,
+  profiles: stringSet,
+  provider: struct({ type: string, options: dictionary(orShort(list(text), (one) => [one])) }, ['type']),
+  pull_policy: matching(
+    /^(always|never|build|if_not_present|missing|refresh|daily|weekly|every_(\d+[wdhms])+)$/,
+    'always, never, missing, build, daily, weekly or every_DURATION',
+  ),
+  pull_refresh_after: string,
+  read_only: boolean,
+  restart: string,
+  runtime: string,
+  scale: withZero(count),
+  secrets: fileReferences('/run/secrets'),
+  security_opt: strings,
+  shm_size: bytes,
+  stdin_open: boolean,
+  stop_grace_period: withZero(duration),
+  stop_signal: string,
+  storage_opt: dictionary(text),
+  sysctls: labels,
+  tmpfs: orOne(stringSet),
+  tty: boolean,
+  ulimits,
+  use_api_socket: boolean,
+  user: string,
+  userns_mode: string,
+  uts: string,
+  volumes: unique(list(orShort<Mount>({ ...longMount, read: readLongMount }, parseMount)), (mount) => mount.target),
+  volumes_from: strings,
+  working_dir: string,
+});
+export type Service = ValueOf<typeof service>;
+
+/** A top-level network, volume, secret or config. It may be empty, and may use the old spelling `external: {name: …}`. */
+function resource<T extends object>(shape: Shape<T>): Shape<T> {
+  function read(node: Node, reading: Reading): T {
+    const entries = new Map(node.type === 'null' ? [] : entriesOf(node));
+    const external = entries.get('external');
+    if (external?.type === 'mapping') {
+      reading.warn(external, 'external.name is deprecated; set name and external: true');
+      const name = external.entries.get('name');
+      if (name) entries.set('name', name);
+      entries.set('external', { ...external, type: 'boolean', text: 'true' });
+    }
+    return shape.read({ ...node, type: 'mapping', entries }, reading);
+  }
+  return { ...shape, read };
+}
+
+function named<T>(item: Shape<T>) {
+  const shape = dictionary(item);
+  function read(node: Node, reading: Reading) {
+    for (const [name, value] of entriesOf(node))
+      if (!/^[\w.-]+$/.test(name)) throw invalid(value, 'a name may contain only letters, digits, _, . and -');
+    return shape.read(node, reading);
+  }
+  return { ...shape, read };
+}
+
+const addressPool = struct({ subnet: string, gateway: string, ip_range: string, aux_addresses: dictionary(string) });
+const common = { name: string, external: boolean, labels };
+const driver = { driver: string, driver_opts: dictionary(text) };
+const source = { file: path, environment: string, template_driver: string };
+const include = struct({ path: orOne(list(path)), env_file: orOne(list(path)), project_directory: path }, ['path']);
+
+export const composeFile = struct({
+  version: text,
+  name: string,
+  include: list(orShort(include, (given, _, reading) => ({ path: [absolutePath(given, reading)] }))),
+  services: always(named(service), {}),
+  networks: named(
+    resource(
+      struct({
+        ...common,
+        ...driver,
+        ipam: always(
+          struct({ driver: string, config: unique(list(addressPool), (pool) => pool.subnet), options: labels }),
+          {},
+        ),
+        internal: boolean,
+        attachable: boolean,
+        enable_ipv4: withZero(boolean),
+        enable_ipv6: withZero(boolean),
+      }),
+    ),
+  ),
+  volumes: named(resource(struct({ ...common, ...driver }))),
+  secrets: named(resource(struct({ ...common, ...source, ...driver }))),
+  configs: named(resource(struct({ ...common, ...source, content: string }))),
+  models: named(struct({ name: string, model: string, context_size: count, runtime_flags: strings }, ['model'])),
+});
+export type Model = ValueOf<typeof composeFile>;

@@ -1,0 +1,182 @@
+/**
+ * The combinators in which `schema.ts` describes a Compose file. A shape says all that there is to know about a key: how each of its
+ * spellings is read into one canonical value, how an override is merged into that value, and how `config` prints it.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { isRecord } from '@flotilla/base';
+import { type Node, invalid } from './document.ts';
+import type { Warn } from './interpolation.ts';
+
+export interface Reading {
+  /** The base of relative paths. */
+  readonly directory: string;
+  readonly home: string;
+  readonly warn: Warn;
+}
+
+export interface Shape<T> {
+  /** @throws OperatingError `COMPOSE_INVALID` */
+  read(node: Node, reading: Reading): T;
+  /** Default: the override replaces the base. */
+  merge?(base: T, override: T): T;
+  print?(value: T): unknown;
+  /** Zero, false and empty values are printed only if this is set. */
+  readonly printsZero?: boolean;
+  /** Printed when the key is absent. */
+  readonly absent?: unknown;
+  /** `null` is a value. Elsewhere it is the same as leaving the key out. */
+  readonly takesNull?: boolean;
+}
+
+export type ValueOf<S> = S extends Shape<infer T> ? T : never;
+export type Dictionary<T> = Readonly<Record<string, T>>;
+
+/** Builds a dictionary without a prototype, so that a service may be called `constructor`. */
+export function dictionaryOf<T>(entries: Iterable<readonly [string, T]>): Dictionary<T> {
+  return Object.assign(Object.create(null) as Dictionary<T>, Object.fromEntries(entries));
+}
+
+export function mapValues<T, U>(values: Dictionary<T> | undefined, map: (value: T, key: string) => U): Dictionary<U> {
+  return dictionaryOf(Object.entries(values ?? {}).map(([key, value]) => [key, map(value, key)]));
+}
+
+export const merged = <T>(shape: Shape<T>, base: T | undefined, override: T): T =>
+  shape.merge && base !== undefined ? shape.merge(base, override) : override;
+
+export const printed = <T>(shape: Shape<T>, value: T): unknown => (shape.print ? shape.print(value) : value);
+
+export const withZero = <T>(shape: Shape<T>): Shape<T> => ({ ...shape, printsZero: true });
+
+export const replaced = <T>(shape: Shape<T>): Shape<T> => ({ ...shape, merge: (_, override) => override });
+
+export const always = <T>(shape: Shape<T>, absent: unknown): Shape<T> => ({ ...shape, printsZero: true, absent });
+
+/** Adds a short syntax: a scalar is read by `parse`. */
+export function orShort<T>(
+  shape: Shape<T>,
+  parse: (text: string, node: Node, reading: Reading) => NoInfer<T>,
+): Shape<T> {
+  const read = (node: Node, reading: Reading): T =>
+    node.type === 'string' || node.type === 'number' ? parse(node.text, node, reading) : shape.read(node, reading);
+  return { ...shape, read };
+}
+
+export function nullable<T>(shape: Shape<T>): Shape<T | null> {
+  return {
+    takesNull: true,
+    read: (node, reading) => (node.type === 'null' ? null : shape.read(node, reading)),
+    merge: (base, override) => (override === null ? base : merged(shape, base ?? undefined, override)),
+    print: (value) => (value === null ? null : printed(shape, value)),
+  };
+}
+
+export function itemsOf(node: Node): readonly Node[] {
+  if (node.type !== 'list') throw invalid(node, 'must be a list');
+  return node.items;
+}
+
+export function entriesOf(node: Node): ReadonlyMap<string, Node> {
+  if (node.type !== 'mapping') throw invalid(node, 'must be a mapping');
+  return node.entries;
+}
+
+/** An override appends the items that the base lacks. */
+export function list<T>(item: Shape<T>): Shape<readonly T[]> {
+  return {
+    read: (node, reading) => itemsOf(node).map((one) => item.read(one, reading)),
+    merge: (base, override) => [...base, ...override.filter((one) => !base.some((it) => isDeepStrictEqual(it, one)))],
+    print: (items) => items.map((one) => printed(item, one)),
+  };
+}
+
+/** An item replaces an earlier one with the same key, in its place. */
+export function unique<T>(shape: Shape<readonly T[]>, keyOf: (item: T) => unknown = (item) => item): typeof shape {
+  const distinct = (items: readonly T[]): T[] => [...new Map(items.map((item) => [keyOf(item), item])).values()];
+  return {
+    ...shape,
+    read: (node, reading) => distinct(shape.read(node, reading)),
+    merge: (base, override) => distinct([...base, ...override]),
+  };
+}
+
+/** A single string stands for a list of one. */
+export function orOne<T>(shape: Shape<readonly T[]>): typeof shape {
+  const asList = (node: Node): Node => (node.type === 'string' ? { ...node, type: 'list', items: [node] } : node);
+  return { ...shape, read: (node, reading) => shape.read(asList(node), reading) };
+}
+
+/** A mapping with keys of the user's choice. With `parseItem` it may also be written as a list. */
+export function dictionary<T>(
+  value: Shape<T>,
+  parseItem?: (text: string, node: Node, reading: Reading) => readonly [string, NoInfer<T>],
+): Shape<Dictionary<T>> {
+  return {
+    read(node, reading) {
+      if (!parseItem || node.type !== 'list')
+        return dictionaryOf([...entriesOf(node)].map(([key, one]) => [key, value.read(one, reading)]));
+      return dictionaryOf(
+        node.items.map((item) => {
+          if (item.type !== 'string') throw invalid(item, 'must be a string');
+          return parseItem(item.text, item, reading);
+        }),
+      );
+    },
+    merge: (base, override) =>
+      dictionaryOf(Object.entries({ ...base, ...mapValues(override, (one, key) => merged(value, base[key], one)) })),
+    print: (values) =>
+      Object.fromEntries(
+        Object.entries(values)
+          .toSorted(([a], [b]) => (a < b ? -1 : 1))
+          .map(([key, one]) => [key, printed(value, one)]),
+      ),
+  };
+}
+
+type Fields = Readonly<Record<string, Shape<unknown>>>;
+type Struct<F extends Fields, R extends keyof F> = { readonly [K in keyof F]?: ValueOf<F[K]> } & {
+  readonly [K in R]: ValueOf<F[K]>;
+};
+
+/** A mapping with known keys. Those that begin with `x-` are ignored. */
+export function struct<F extends Fields, R extends keyof F & string = never>(
+  fields: F,
+  required: readonly R[] = [],
+): Shape<Struct<F, R>> {
+  const shapes = new Map(Object.entries(fields));
+  return {
+    printsZero: true,
+    read(node, reading) {
+      const result: Record<string, unknown> = {};
+      for (const [key, value] of entriesOf(node)) {
+        const shape = shapes.get(key);
+        if (!shape && !key.startsWith('x-')) throw invalid(value, unknownKey(key, [...shapes.keys()]));
+        if (shape && (value.type !== 'null' || shape.takesNull)) result[key] = shape.read(value, reading);
+      }
+      const missing = required.find((key) => !(key in result));
+      if (missing !== undefined) throw invalid(node, `${missing} is required`);
+      return result as Struct<F, R>;
+    },
+    merge(base: Dictionary<unknown>, override: Dictionary<unknown>) {
+      const result = { ...base };
+      for (const [key, shape] of shapes) if (key in override) result[key] = merged(shape, base[key], override[key]);
+      return result as Struct<F, R>;
+    },
+    print: (value: Dictionary<unknown>) =>
+      Object.fromEntries(
+        [...shapes].flatMap(([key, shape]) => {
+          if (value[key] === undefined) return shape.absent === undefined ? [] : [[key, shape.absent]];
+          return isZero(value[key]) && !shape.printsZero ? [] : [[key, printed(shape, value[key])]];
+        }),
+      ),
+  };
+}
+
+export function isZero(value: unknown): boolean {
+  return Array.isArray(value) || isRecord(value) ? Object.keys(value).length === 0 : !value;
+}
+
+function unknownKey(key: string, known: readonly string[]): string {
+  const stem = (name: string): string => name.toLowerCase().replace(/[-_]/g, '').slice(0, 4);
+  const similar = known.length <= 8 ? known : known.filter((name) => stem(name) === stem(key));
+  return similar.length > 0 ? `unknown key; did you mean ${similar.join(' or ')}?` : 'unknown key';
+}
