@@ -42,6 +42,12 @@ function createEnvironment(manifest: string, directory: string, finalPath: strin
   run('micromamba', ['create', '--yes', '--quiet', ...prefixes, '--file', manifest]);
 }
 
+function installPackages(manifest: string, directory: string): void {
+  mkdirSync(directory);
+  copyFileSync(join(toolSources, manifest), join(directory, 'package.json'));
+  run('npm', ['install', '--prefix', directory, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
+}
+
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
   'docker-compose': createEnvironment,
@@ -49,6 +55,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   'add-ons': createEnvironment,
   'docker-cli': createEnvironment,
   mongodb: createEnvironment,
+  redis: createEnvironment,
   'python-kubernetes': (manifest, directory) => {
     const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];
     run('python3', ['-m', 'pip', 'install', ...quietly, '--target', directory, '--requirement', manifest]);
@@ -57,11 +64,8 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
     const quietly = ['--quiet', '--batch-mode'];
     run('mvn', [...quietly, '--file', manifest, 'dependency:copy-dependencies', `-DoutputDirectory=${directory}`]);
   },
-  'test-runners': (manifest, directory) => {
-    mkdirSync(directory);
-    copyFileSync(join(toolSources, manifest), join(directory, 'package.json'));
-    run('npm', ['install', '--prefix', directory, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
-  },
+  'test-runners': installPackages,
+  'guestbook-packages': installPackages,
 };
 
 /** Returns the program that installs `tool`, and where to get that. */
@@ -70,7 +74,7 @@ function installerOf(tool: Tool): readonly [program: string, source: string] {
     return ['micromamba', 'see https://mamba.readthedocs.io, under Installation'];
   if (tool === 'python-kubernetes') return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
-  return tool === 'test-runners' ? ['npm', 'it comes with Node'] : ['go', 'see https://go.dev/doc/install'];
+  return isLibrary(tool) ? ['npm', 'it comes with Node'] : ['go', 'see https://go.dev/doc/install'];
 }
 
 /** A tool appears whole or not at all, even if a build is interrupted or two clones build at once. */

@@ -28,10 +28,12 @@ export type GoProgram = keyof typeof goPackages;
 export const libraryManifests = {
   buildah: 'buildah/environment.yml',
   'docker-compose': 'docker-compose/environment.yml',
+  'guestbook-packages': '../../examples/compose/web/package.json',
   kubernetes: 'kubernetes/environment.yml',
   'add-ons': 'add-ons/environment.yml',
   'docker-cli': 'docker-cli/environment.yml',
   mongodb: 'mongodb/environment.yml',
+  redis: 'redis/environment.yml',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',
   'test-runners': 'node/package.json',

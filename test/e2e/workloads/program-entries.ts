@@ -1,7 +1,7 @@
 /** Layer entries that put files of this machine into an image, at the same paths. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { normalize } from 'node:path';
+import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
+import { join, normalize } from 'node:path';
 import type { LayerEntry } from '@flotilla/oci/test/support/image-bench';
 
 /** The files, and the shared libraries that the programs among them need. */
@@ -13,4 +13,24 @@ export function programEntries(...paths: readonly string[]): readonly LayerEntry
     text: readFileSync(path),
     mode: 0o755,
   }));
+}
+
+/** Debian keeps each version of a program in a directory of its own. */
+export function installedVersion(parent: string, pattern: RegExp): string | undefined {
+  return existsSync(parent) ? readdirSync(parent).findLast((name) => pattern.test(name)) : undefined;
+}
+
+export function filesBelow(directory: string): readonly string[] {
+  const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name));
+  return paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true);
+}
+
+export const postgresVersion = installedVersion('/usr/lib/postgresql', /^\d+$/);
+
+/** Debian's PostgreSQL server with one of its client programs, and the directory of the programs. */
+export function postgresEntries(client: string): { bin: string; entries: readonly LayerEntry[] } {
+  const home = `/usr/lib/postgresql/${postgresVersion}`;
+  const programs = ['bin/initdb', 'bin/postgres', `bin/${client}`, 'lib/plpgsql.so', 'lib/dict_snowball.so'];
+  const data = [...filesBelow(`/usr/share/postgresql/${postgresVersion}`), '/usr/share/zoneinfo/UTC'];
+  return { bin: `${home}/bin`, entries: programEntries(...programs.map((name) => join(home, name)), ...data) };
 }

@@ -10,7 +10,7 @@ export interface ProjectFlags {
   readonly profile?: readonly string[];
 }
 
-/** What each command of `flotilla compose` gets. */
+/** The input and output of a command of `flotilla compose`. */
 export interface Invocation {
   readonly projectFlags: ProjectFlags;
   /** The services named on the command line. */

@@ -1,3 +1,26 @@
-/** The client's side of the add-on: from compose files to the objects that describe a project. */
-export { type LoadOptions, loadProject } from './loader/load.ts';
-export { type Project, canonicalForm, imageOf, selectServices, withoutUnusedResources } from './loader/project.ts';
+/** The client's side of the add-on: it loads compose files, translates them to objects, and writes those to a cluster. */
+export { applyProject, pruneFiles, removeServices, removeVolumes, restartService } from './cluster/apply.ts';
+export { type Goal, exitCodeOf, progressOf } from './cluster/progress.ts';
+export {
+  type FollowedState,
+  type ProjectState,
+  type ServiceState,
+  type Site,
+  followState,
+  readState,
+} from './cluster/project-state.ts';
+export { loadProject } from './loader/load.ts';
+export {
+  type Project,
+  canonicalForm,
+  contentOf,
+  imageOf,
+  inDependencyOrder,
+  selectServices,
+  serviceOf,
+  withServices,
+  withoutUnusedResources,
+} from './loader/project.ts';
+export type { WatchRule } from './loader/schema.ts';
+export { namespaceOf } from './translation/context.ts';
+export { buildWarnings, translate } from './translation/translate.ts';

@@ -9,7 +9,10 @@ const firstFreePort = 1024;
 const offset = 8000;
 
 /** Undefined if the port needs no substitute, or if the Service itself also uses the higher port. */
-export function substitutePortOf({ spec }: Service, { port, protocol = 'TCP' }: ServicePort): number | undefined {
+export function substitutePortOf(
+  { spec }: Pick<Service, 'spec'>,
+  { port, protocol = 'TCP' }: ServicePort,
+): number | undefined {
   const isTaken = spec.ports?.some((other) => other.port === port + offset && (other.protocol ?? 'TCP') === protocol);
   return port >= firstFreePort || isTaken === true ? undefined : port + offset;
 }

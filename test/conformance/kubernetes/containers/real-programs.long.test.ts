@@ -1,5 +1,4 @@
 /** Programs from Debian's and conda-forge's packages run from images, in the sandbox of an ordinary user. */
-import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { sized } from '@flotilla/base/test/support/test-run';
@@ -15,18 +14,14 @@ import { longTimeouts, smallCluster, startCluster } from '../../../e2e/support/c
 import { apply, kubectlOutput, podsOf, pollApi, untilReady } from '../../../e2e/support/objects.ts';
 import { missingTools } from '../../../e2e/support/tools.ts';
 import { buildNginxImage } from '../../../e2e/workloads/nginx-image.ts';
-import { programEntries } from '../../../e2e/workloads/program-entries.ts';
+import {
+  filesBelow,
+  installedVersion,
+  postgresEntries,
+  postgresVersion,
+  programEntries,
+} from '../../../e2e/workloads/program-entries.ts';
 import { programPath, skipWithout } from '../../../tools/programs.ts';
-
-/** Debian keeps each version of a program in a directory of its own. */
-function installedVersion(parent: string, pattern: RegExp): string | undefined {
-  return existsSync(parent) ? readdirSync(parent).findLast((name) => pattern.test(name)) : undefined;
-}
-
-function filesBelow(directory: string): readonly string[] {
-  const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name));
-  return paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true);
-}
 
 const restricted = {
   runAsUser: 999,
@@ -63,31 +58,27 @@ await t.test('real programs run in the pods of an ordinary user', { skip }, asyn
     await pollApi('the request is logged', async () => / 200 /.test(await kubectlOutput(cluster, 'logs', 'nginx')));
   });
 
-  const postgres = installedVersion('/usr/lib/postgresql', /^\d+$/);
-  await t.test('PostgreSQL creates a database and answers', { skip: !postgres && 'needs postgresql' }, async (t) => {
-    const [bin, lib] = [`/usr/lib/postgresql/${postgres}/bin`, `/usr/lib/postgresql/${postgres}/lib`];
-    const programs = [
-      `${bin}/initdb`,
-      `${bin}/postgres`,
-      `${bin}/psql`,
-      `${lib}/plpgsql.so`,
-      `${lib}/dict_snowball.so`,
-    ];
-    const image = await imageOf('postgres', [
-      ...programEntries(...programs, ...filesBelow(`/usr/share/postgresql/${postgres}`), '/usr/share/zoneinfo/UTC'),
-      { name: 'etc/passwd', text: 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/data:/bin/sh\n' },
-    ]);
-    const query = (sql: string): string[] => [`${bin}/psql`, '--host=127.0.0.1', '--username=postgres', '-qAtc', sql];
-    // As its official image does, it prepares the volume as root and then switches user.
-    const serve = `${bin}/initdb -D /data/db && exec ${bin}/postgres -D /data/db -k /tmp`;
-    await run('postgres', image, {
-      command: ['sh', '-c', `busybox chown 999:999 /data && exec su postgres -c '${serve}'`],
-      readinessProbe: { exec: { command: query('select 1') }, periodSeconds: 1, timeoutSeconds: 30 },
-    });
-    await untilReady(cluster, 1, 'app=postgres');
-    const sql = 'create table numbers as select generate_series(1, 1000) n; select sum(n) from numbers';
-    t.equal(await exec('postgres', ...query(sql)), '500500\n');
-  });
+  await t.test(
+    'PostgreSQL creates a database and answers',
+    { skip: !postgresVersion && 'needs postgresql' },
+    async (t) => {
+      const { bin, entries } = postgresEntries('psql');
+      const image = await imageOf('postgres', [
+        ...entries,
+        { name: 'etc/passwd', text: 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/data:/bin/sh\n' },
+      ]);
+      const query = (sql: string): string[] => [`${bin}/psql`, '--host=127.0.0.1', '--username=postgres', '-qAtc', sql];
+      // As its official image does, it prepares the volume as root and then switches user.
+      const serve = `${bin}/initdb -D /data/db && exec ${bin}/postgres -D /data/db -k /tmp`;
+      await run('postgres', image, {
+        command: ['sh', '-c', `busybox chown 999:999 /data && exec su postgres -c '${serve}'`],
+        readinessProbe: { exec: { command: query('select 1') }, periodSeconds: 1, timeoutSeconds: 30 },
+      });
+      await untilReady(cluster, 1, 'app=postgres');
+      const sql = 'create table numbers as select generate_series(1, 1000) n; select sum(n) from numbers';
+      t.equal(await exec('postgres', ...query(sql)), '500500\n');
+    },
+  );
 
   await t.test(
     'MongoDB starts in a restricted pod, and sees its limit',

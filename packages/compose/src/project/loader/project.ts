@@ -1,7 +1,8 @@
 /** A loaded project, and the questions that commands ask of it. */
+import { readFileSync, statSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
-import type { Position } from './document.ts';
+import { type Position, invalid } from './document.ts';
 import { type Model, type Service, composeFile } from './schema.ts';
 import { type Dictionary, dictionaryOf, mapValues, printed } from './shapes.ts';
 
@@ -78,4 +79,34 @@ export function withoutUnusedResources(project: Project): Project {
 export function canonicalForm(project: Project): unknown {
   const document = { ...(printed<Model>(composeFile, project) as object), ...project.extensions };
   return JSON.parse(JSON.stringify(document).replaceAll('$', () => '$$'));
+}
+
+/** Returns the services, each after those that it depends on. */
+export function inDependencyOrder(project: Project): readonly (readonly [name: string, service: Service])[] {
+  const ordered = new Map<string, Service>();
+  function visit(name: string): void {
+    const service = project.services[name];
+    if (!service || ordered.has(name)) return;
+    Object.keys(service.depends_on ?? {}).forEach(visit);
+    ordered.set(name, service);
+  }
+  Object.keys(project.services).forEach(visit);
+  return [...ordered];
+}
+
+/** Reads a secret or a config. @throws OperatingError `COMPOSE_INVALID` */
+export function contentOf(project: Project, section: 'secrets' | 'configs', name: string): Buffer {
+  const { file, environment, content }: Project['configs'][string] = project[section][name] ?? {};
+  const fail = (message: string) => invalid(project.positionOf([section, name]), message);
+  if (file !== undefined) {
+    if (statSync(file, { throwIfNoEntry: false })?.isFile()) return readFileSync(file);
+    throw fail(`${file} is not a file`);
+  }
+  const text = environment === undefined ? content : project.environment.get(environment);
+  if (text !== undefined) return Buffer.from(text);
+  throw fail(environment === undefined ? 'needs a file or a variable' : `the variable ${environment} is not set`);
+}
+
+export function withServices(project: Project, change: (service: Service, name: string) => Service): Project {
+  return { ...project, services: mapValues(project.services, change) };
 }

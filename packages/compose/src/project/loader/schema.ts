@@ -125,6 +125,7 @@ const watchRule = struct(
   },
   ['path', 'action'],
 );
+export type WatchRule = ValueOf<typeof watchRule>;
 
 /** Compose prints these with the names of its Go fields. */
 function capitalized<T>(shape: Shape<T>): Shape<T> {

@@ -1,0 +1,25 @@
+/** `flotilla compose convert`: the project as plain manifests, which need neither Flotilla nor its add-on. */
+import { manifestsOf } from '@flotilla/compose';
+import { imageOf, namespaceOf, selectServices, translate } from '@flotilla/compose/project';
+import { emit, yamlText } from './config.ts';
+import { type Invocation, projectOf } from './load.ts';
+
+export async function convert(invocation: Invocation, flags: { readonly output?: string }): Promise<void> {
+  const project = selectServices(await projectOf(invocation), invocation.services, { dependencies: true });
+  const translation = translate(project, { sharesFiles: false });
+  const manifests = manifestsOf([...translation.services.values()]);
+  const built = Object.entries(project.services).flatMap(([name, { build }]) => (build ? imageOf(project, name) : []));
+  const warnings = [
+    ...translation.warnings,
+    ...manifests.warnings,
+    ...built.map((image) => `the cluster must be able to pull ${image}: build it, and push it to a registry`),
+    ...translation.externals.map(({ kind, name }) => `the ${kind} ${name} is external, and must exist`),
+  ];
+  for (const warning of new Set(warnings)) invocation.report(`warning: ${warning}`);
+  const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespaceOf(project) } };
+  await emit(
+    [namespace, ...translation.objects, ...manifests.objects].map(yamlText).join('\n---\n'),
+    flags,
+    invocation,
+  );
+}

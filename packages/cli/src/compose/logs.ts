@@ -1,0 +1,121 @@
+/** `flotilla compose logs`, and the output of `up`: the lines of many containers, each behind its replica's name. */
+import { createInterface } from 'node:readline';
+import type { Pod } from '@flotilla/api';
+import { restQuery } from '@flotilla/api-client/rest';
+import { OperatingError, codeOf, durationMs, messageOf, systemClock } from '@flotilla/base';
+import { type FollowedState, type ProjectState, followState, readState } from '@flotilla/compose/project';
+import { connectionTo } from '@flotilla/sdk';
+import { timeText } from '../terminal/units.ts';
+import type { Session } from './session.ts';
+
+/** A flag that begins with `--no-` is false. */
+export interface LogFormatFlags {
+  readonly color?: boolean;
+  readonly logPrefix?: boolean;
+  readonly timestamps?: boolean;
+}
+
+export interface LogsFlags extends LogFormatFlags {
+  readonly follow?: boolean;
+  readonly tail?: string;
+  readonly since?: string;
+  readonly index?: number;
+}
+
+type Selection = LogsFlags & { readonly services: readonly string[] };
+
+/** One run of a replica's container. */
+interface Source {
+  readonly id: string;
+  /** Such as `web-1`. */
+  readonly label: string;
+  readonly pod: Pod;
+}
+
+const colors = [36, 33, 32, 35, 34, 96, 93, 92, 95, 94];
+
+export async function logs(session: Session, flags: LogsFlags): Promise<void> {
+  const services = session.services.length > 0 ? session.services : Object.keys(session.project.services);
+  if (!/^(all|\d+)$/.test(flags.tail ?? 'all'))
+    throw new OperatingError('INVALID_OPTIONS', `--tail takes a number or all, not ${flags.tail}`);
+  const selection = { ...flags, services };
+  const state = await readState(session);
+  if (flags.follow && state.size > 0) {
+    const followed = await followState(session, session.group);
+    const following = followLogs(session, { ...selection, followed });
+    const abort = new Promise((resolve) => session.signal.addEventListener('abort', resolve));
+    const gone = followed.until((now) => !services.some((name) => now.has(name))).then(following.drained);
+    await Promise.race([abort, gone]);
+    return;
+  }
+  const print = logPrinter(session, selection);
+  for (const source of sourcesIn(state, selection)) await print(source, flags.tail);
+}
+
+/** Prints the logs of all containers, for as long as the session lives. Those in `before` have only their new lines printed. */
+export function followLogs(session: Session, options: Selection & { followed: FollowedState; before?: ProjectState }) {
+  const print = logPrinter(session, { ...options, follow: true });
+  const old = new Set(sourcesIn(options.before ?? new Map(), options).map(({ id }) => id));
+  const streams = new Map<string, Promise<void>>();
+  session.group.run('logs', () =>
+    options.followed.until((state) => {
+      for (const source of sourcesIn(state, options))
+        if (!streams.has(source.id)) streams.set(source.id, print(source, old.has(source.id) ? '0' : options.tail));
+      return false;
+    }),
+  );
+  return { drained: () => Promise.all(streams.values()) };
+}
+
+function sourcesIn(state: ProjectState, { services, index }: Selection): readonly Source[] {
+  return services.flatMap((name) => {
+    const pods = state.get(name)?.pods ?? [];
+    return pods.flatMap((pod, i) => {
+      const [container] = pod.status?.containerStatuses ?? [];
+      const hasRun = container?.state?.running ?? container?.state?.terminated ?? container?.lastState?.terminated;
+      if (!hasRun || (index !== undefined && index !== i + 1)) return [];
+      return [{ id: `${pod.metadata.uid}/${container?.restartCount}`, label: `${name}-${i + 1}`, pod }];
+    });
+  });
+}
+
+/** The function that it returns never rejects: a log that can't be read gets a warning. */
+function logPrinter(session: Session, flags: Selection): (source: Source, tail: string | undefined) => Promise<void> {
+  const query = {
+    follow: flags.follow ? 'true' : undefined,
+    timestamps: flags.timestamps ? 'true' : undefined,
+    sinceTime: flags.since === undefined ? undefined : sinceTime(flags.since),
+  };
+  const width = Math.max(...flags.services.map((name) => name.length)) + '-1'.length;
+  const isColored = flags.color !== false && process.stdout.isTTY && !session.env['NO_COLOR'];
+  const labels: string[] = [];
+  function prefixOf(label: string): string {
+    if (flags.logPrefix === false) return '';
+    if (!labels.includes(label)) labels.push(label);
+    const prefix = `${label.padEnd(width)}  | `;
+    return isColored ? `\x1b[${colors[labels.indexOf(label) % colors.length]}m${prefix}\x1b[0m` : prefix;
+  }
+  return async ({ label, pod }, tail) => {
+    const { signal } = session.group;
+    const connection = connectionTo(session.access);
+    const search = restQuery({ ...query, tailLines: tail === 'all' ? undefined : tail });
+    const path = `/api/v1/namespaces/${session.namespace}/pods/${pod.metadata.name}/log${search}`;
+    try {
+      const input = await connection.stream({ method: 'GET', path, accept: '*/*', signal });
+      for await (const line of createInterface({ input, crlfDelay: Infinity })) session.print(prefixOf(label) + line);
+    } catch (error) {
+      if (!signal.aborted && codeOf(error) !== 'NotFound')
+        session.report(`warning: the log of ${label}: ${messageOf(error)}`);
+    } finally {
+      connection.close();
+    }
+  };
+}
+
+function sinceTime(since: string): string {
+  const agoMs = durationMs(since);
+  const ms = agoMs === undefined ? Date.parse(since) : systemClock.wallMs() - agoMs;
+  if (Number.isNaN(ms))
+    throw new OperatingError('INVALID_OPTIONS', `--since takes a time or a duration like 42m, not ${since}`);
+  return timeText(ms);
+}

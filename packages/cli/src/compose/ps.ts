@@ -1,0 +1,85 @@
+/** `flotilla compose ps`: a row for each replica, and one for a service that has none yet. */
+import type { Pod } from '@flotilla/api';
+import type { PublishedPort, StackService } from '@flotilla/compose';
+import { type ProjectState, readState } from '@flotilla/compose/project';
+import { isPortRefused, substitutePortOf } from '@flotilla/proxy';
+import { textTable } from '../terminal/text-table.ts';
+import { type Session, reportService } from './session.ts';
+
+export interface PsFlags {
+  readonly all?: boolean;
+  readonly quiet?: boolean;
+  readonly services?: boolean;
+  readonly status?: readonly string[];
+  readonly format: 'table' | 'json';
+}
+
+/** In Docker's terms. */
+interface Condition {
+  readonly State: 'created' | 'running' | 'restarting' | 'removing' | 'exited';
+  readonly Status: string;
+  readonly ExitCode?: number;
+}
+
+export async function ps(session: Session, flags: PsFlags): Promise<void> {
+  const { services, print } = session;
+  const state = await readState(session);
+  const ports = await portsIn(state, session);
+  const rows = [...state]
+    .filter(([name]) => services.length === 0 || services.includes(name))
+    .flatMap(([Service, { object, pods }]) => {
+      const common = { Service, Image: object.spec.task.image, Ports: ports.get(Service) ?? '' };
+      const { phase = 'Starting', message } = object.status ?? {};
+      const absent: Condition = { State: 'created', Status: message ? `${phase}: ${message}` : phase };
+      if (pods.length === 0) return object.spec.replicas === 0 ? [] : [{ ...common, Name: '', Node: '', ...absent }];
+      return pods.map((pod) => ({
+        ...common,
+        Name: pod.metadata.name,
+        Image: pod.spec.containers[0]?.image ?? '',
+        Node: pod.spec.nodeName ?? '',
+        ...conditionOf(pod, object),
+      }));
+    })
+    .filter(({ State }) => flags.status?.includes(State) ?? (flags.all === true || State !== 'exited'));
+  if (flags.services) return new Set(rows.map((row) => row.Service)).forEach((name) => print(name));
+  if (flags.quiet) return rows.filter((row) => row.Name !== '').forEach((row) => print(row.Name));
+  if (flags.format === 'json') return rows.forEach((row) => print(JSON.stringify(row)));
+  const columns = ['Name', 'Image', 'Service', 'Node', 'Status', 'Ports'] as const;
+  print(textTable([columns.map((one) => one.toUpperCase()), ...rows.map((row) => columns.map((one) => row[one]))]));
+}
+
+function conditionOf({ metadata, spec, status }: Pod, service: StackService): Condition {
+  const { state = {}, lastState, ready } = status?.containerStatuses?.[0] ?? {};
+  if (metadata.deletionTimestamp) return { State: 'removing', Status: 'Stopping' };
+  const ended = state.terminated ?? (state.running ? undefined : lastState?.terminated);
+  if (ended) {
+    const isOver = status?.phase === 'Succeeded' || status?.phase === 'Failed';
+    const Status = `${isOver ? 'Exited' : 'Restarting'} (${ended.exitCode})`;
+    return { State: isOver ? 'exited' : 'restarting', Status, ExitCode: ended.exitCode };
+  }
+  if (!state.running)
+    return { State: 'created', Status: state.waiting?.reason ?? service.status?.message ?? 'Pending' };
+  if (ready) return { State: 'running', Status: spec.containers[0]?.readinessProbe ? 'Up (healthy)' : 'Up' };
+  return {
+    State: 'running',
+    Status: service.status?.phase === 'Unhealthy' ? 'Up (unhealthy)' : 'Up (health: starting)',
+  };
+}
+
+/** Returns each service's ports as text. A local cluster serves them on loopback, and moves those that its user can't bind. */
+async function portsIn(state: ProjectState, { isLocal }: Session): Promise<ReadonlyMap<string, string>> {
+  async function textOf({ hostIP, published: port = 0, target, protocol = 'TCP' }: PublishedPort): Promise<string> {
+    const substitute = isLocal && (await isPortRefused(port)) ? substitutePortOf({ spec: {} }, { port }) : undefined;
+    return `${hostIP ?? (isLocal ? '127.0.0.1' : '*')}:${substitute ?? port}->${target}/${protocol.toLowerCase()}`;
+  }
+  const texts = new Map<string, string>();
+  for (const [name, { object }] of state) {
+    const ports = await Promise.all((object.status?.ports ?? []).map(textOf));
+    if (ports.length > 0) texts.set(name, ports.join(', '));
+  }
+  return texts;
+}
+
+export async function reportPorts(session: Session, state: ProjectState): Promise<void> {
+  for (const [name, ports] of await portsIn(state, session)) reportService(session, name, ports);
+}

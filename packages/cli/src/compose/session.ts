@@ -1,0 +1,98 @@
+/** The session of a command that works on a cluster: the project, a client, and the wait for services. */
+import { type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { OperatingError, type TaskGroup, createTaskGroup, isLoopbackAddress, unlessAborted } from '@flotilla/base';
+import {
+  type FollowedState,
+  type Goal,
+  type Project,
+  type Site,
+  namespaceOf,
+  progressOf,
+  serviceOf,
+} from '@flotilla/compose/project';
+import { printable } from '../terminal/text-table.ts';
+import { type Invocation, projectOf } from './load.ts';
+
+export interface ClusterInvocation extends Invocation {
+  /** @throws OperatingError if no cluster is up */
+  readonly kubeconfig: () => string;
+  /** Whether this is a machine of `init` or `join`. */
+  readonly isMachine: boolean;
+}
+
+export interface Session extends Invocation, Site {
+  readonly project: Project;
+  readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
+  /** Whether it is a cluster of `flotilla up`, whose nodes see this machine's files. */
+  readonly isLocal: boolean;
+  /** Whether the nodes have the images that are built here. */
+  readonly sharesImages: boolean;
+  /** Lives as long as the command, also after Ctrl-C. */
+  readonly group: TaskGroup;
+}
+
+export async function withSession<T>(invocation: ClusterInvocation, use: (session: Session) => Promise<T>): Promise<T> {
+  const project = await projectOf(invocation);
+  for (const name of invocation.services) serviceOf(project, name);
+  const access = await loadKubeconfig(invocation.kubeconfig());
+  const api = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-compose' });
+  const group = createTaskGroup();
+  const host = new URL(access.server).hostname.replace(/^\[|\]$/g, '');
+  const isLocal = !invocation.isMachine && (host === 'localhost' || isLoopbackAddress(host));
+  const sharesImages = isLocal || invocation.isMachine;
+  try {
+    return await use({
+      ...invocation,
+      project,
+      access,
+      api,
+      namespace: namespaceOf(project),
+      isLocal,
+      sharesImages,
+      group,
+    });
+  } finally {
+    await group.close();
+    api.close();
+  }
+}
+
+export const reportService = ({ report }: Invocation, name: string, text: string): void =>
+  report(` Service ${name}  ${printable(text)}`);
+
+interface WaitOptions {
+  readonly followed: FollowedState;
+  readonly signal?: AbortSignal;
+  /** A service in the phase `Failed` is only reported. */
+  readonly toleratesExits?: boolean;
+}
+
+/**
+ * Reports the services' progress until all have reached their goals.
+ * @throws OperatingError `COMPOSE_FAILED` as soon as one has failed, or when `signal` is aborted
+ */
+export async function awaitServices(
+  session: Session,
+  goals: ReadonlyMap<string, Goal>,
+  { followed, signal = session.signal, toleratesExits }: WaitOptions,
+): Promise<void> {
+  const pending = new Map(goals);
+  const reported = new Map<string, string>();
+  const settled = followed.until((state) => {
+    for (const [name, goal] of pending) {
+      const { outcome, text } = progressOf(state, name, goal);
+      if (text !== (reported.get(name) ?? '')) reportService(session, name, text);
+      reported.set(name, text);
+      const isTolerated = toleratesExits && state.get(name)?.object.status?.phase === 'Failed';
+      if (outcome === 'done' || (outcome === 'failed' && isTolerated)) pending.delete(name);
+      else if (outcome === 'failed')
+        throw new OperatingError('COMPOSE_FAILED', `service ${name} failed; \`compose logs ${name}\` shows its output`);
+    }
+    return signal.aborted || pending.size === 0;
+  });
+  await unlessAborted(settled, signal).catch((error: unknown) => {
+    if (!signal.aborted) throw error;
+  });
+  if (pending.size > 0)
+    throw new OperatingError('COMPOSE_FAILED', `timed out waiting for ${[...pending.keys()].join(', ')}`);
+}

@@ -1,0 +1,201 @@
+/** `flotilla compose up` and `watch`. */
+import { OperatingError, timeoutSignal, unlessAborted } from '@flotilla/base';
+import { enableCompose } from '@flotilla/compose';
+import {
+  type FollowedState,
+  type Project,
+  type ProjectState,
+  applyProject,
+  exitCodeOf,
+  followState,
+  pruneFiles,
+  selectServices,
+  serviceOf,
+  translate,
+  withServices,
+} from '@flotilla/compose/project';
+import { type Images, ensureImages } from './build.ts';
+import { remove, orphansOf } from './down.ts';
+import { type LogFormatFlags, followLogs } from './logs.ts';
+import { reportPorts } from './ps.ts';
+import { type Session, awaitServices, reportService } from './session.ts';
+import { watchProject } from './watch.ts';
+
+/** A flag that begins with `--no-` is false. */
+export interface UpFlags extends LogFormatFlags {
+  readonly detach?: boolean;
+  readonly build?: boolean;
+  readonly quietBuild?: boolean;
+  readonly deps?: boolean;
+  readonly forceRecreate?: boolean;
+  readonly recreate?: boolean;
+  readonly removeOrphans?: boolean;
+  readonly scale?: readonly string[];
+  readonly pull?: string;
+  readonly wait?: boolean;
+  readonly waitTimeout?: number;
+  readonly watch?: boolean;
+  readonly abortOnContainerExit?: boolean;
+  readonly abortOnContainerFailure?: boolean;
+  readonly exitCodeFrom?: string;
+}
+
+/** The exit code after Ctrl-C. */
+const interrupted = 130;
+
+/** @returns the exit code */
+export async function up(session: Session, flags: UpFlags, images: Images): Promise<number> {
+  const project = chosenProject(session, flags);
+  const isDetached = flags.detach ?? flags.wait ?? false;
+  const { followed, goals, before } = await start(session, project, { flags, images });
+  if (isDetached) {
+    const limits = flags.waitTimeout ? [timeoutSignal(flags.waitTimeout * 1000)] : [];
+    try {
+      await awaitServices(session, goals, { followed, signal: AbortSignal.any([session.signal, ...limits]) });
+    } catch (error) {
+      if (session.signal.aborted) return interrupted;
+      throw error;
+    }
+    await reportPorts(session, followed.current());
+    return 0;
+  }
+
+  const names = [...goals.keys()];
+  const named =
+    session.services.length > 0 ? session.services : names.filter((name) => project.services[name]?.attach !== false);
+  const logs = followLogs(session, { ...flags, services: named, followed, before });
+  const stops = ({ code }: Exit): boolean =>
+    Boolean(flags.abortOnContainerExit ?? flags.exitCodeFrom) || (flags.abortOnContainerFailure === true && code !== 0);
+  const reported = new Set<string>();
+  const exitsIn = (state: ProjectState): Exit[] =>
+    [...goals].flatMap(([name, goal]) => {
+      const code = exitCodeOf(state.get(name), goal);
+      return code === undefined ? [] : [{ name, code, hasRun: state.get(name)?.pods.length !== 0 }];
+    });
+  const ended = followed.until((state) => {
+    const exits = exitsIn(state);
+    for (const { name, code } of exits.filter((exit) => exit.hasRun && !reported.has(exit.name)))
+      reportService(session, name, `exited with code ${code}`);
+    for (const { name } of exits) reported.add(name);
+    return !flags.watch && (exits.length === names.length || exits.some(stops));
+  });
+  // A service that has exited is no reason to leave the others; one that can't start is.
+  const started = awaitServices(session, goals, { followed, toleratesExits: true }).then(async () => {
+    await reportPorts(session, followed.current());
+    await (flags.watch ? watch(session, project, { flags, images, followed }) : ended);
+  });
+  await unlessAborted(Promise.race([ended, started]), session.signal).catch((error: unknown) => {
+    if (!session.signal.aborted) throw error;
+  });
+
+  const exits = exitsIn(followed.current());
+  if (exits.length < names.length) {
+    if (session.signal.aborted) session.report('Stopping; press Ctrl-C again to leave at once');
+    await remove(session, names, followed);
+  }
+  await logs.drained();
+  if (session.signal.aborted) return interrupted;
+  // As in Compose, a service's own exit code counts only if a flag says so. One that never ran is a failure of `up`.
+  if (flags.exitCodeFrom === undefined) return exits.find(stops)?.code ?? Number(exits.some(({ hasRun }) => !hasRun));
+  return exits.find(({ name }) => name === flags.exitCodeFrom)?.code ?? 137;
+}
+
+interface Exit {
+  readonly name: string;
+  readonly code: number;
+  readonly hasRun: boolean;
+}
+
+/** Unlike `up --watch`, it prints no logs, and leaves the services running. */
+export async function watchCommand(
+  session: Session,
+  given: { up: boolean; quiet?: boolean },
+  images: Images,
+): Promise<void> {
+  const flags = { watch: true, quietBuild: given.quiet ?? false };
+  const project = chosenProject(session, flags);
+  if (given.up) {
+    const { followed, goals } = await start(session, project, { flags, images });
+    await awaitServices(session, goals, { followed, toleratesExits: true });
+    await reportPorts(session, followed.current());
+    return watch(session, project, { flags, images, followed });
+  }
+  await enableCompose(session.api, session.signal);
+  return watch(session, project, { flags, images, followed: await followState(session, session.group) });
+}
+
+function chosenProject({ project, services }: Session, flags: UpFlags): Project {
+  const selected = selectServices(project, services, { dependencies: flags.deps !== false });
+  if (Object.keys(selected.services).length === 0)
+    throw new OperatingError('COMPOSE_NO_SERVICE', 'no service selected');
+  if (flags.exitCodeFrom !== undefined) serviceOf(selected, flags.exitCodeFrom);
+  if (flags.watch && !Object.values(selected.services).some(({ develop }) => develop?.watch?.length))
+    throw new OperatingError('COMPOSE_INVALID', 'nothing to watch: no selected service has develop.watch');
+  const scales = new Map(
+    flags.scale?.map((flag) => {
+      const [, name, replicas] = /^(.+)=(\d+)$/.exec(flag) ?? [];
+      if (name === undefined) throw new OperatingError('INVALID_OPTIONS', `--scale takes SERVICE=NUM, not ${flag}`);
+      serviceOf(selected, name);
+      return [name, Number(replicas)];
+    }),
+  );
+  return withServices(selected, (service, name) => ({
+    ...service,
+    ...(scales.has(name) && { scale: scales.get(name) ?? 1 }),
+    ...(flags.pull !== undefined && !service.build && { pull_policy: flags.pull }),
+  }));
+}
+
+interface Start {
+  readonly flags: UpFlags;
+  readonly images: Images;
+  readonly followed?: FollowedState;
+}
+
+/** Warns, builds, and writes the project. */
+async function start(session: Session, project: Project, { flags, images, followed: given }: Start) {
+  const { report } = session;
+  const translation = translate(project, { sharesFiles: session.isLocal });
+  if (!given) for (const warning of translation.warnings) report(`warning: ${warning}`);
+  const when = flags.build === false ? 'never' : flags.build || flags.watch ? 'always' : 'missing';
+  const imageIds = await ensureImages(project, {
+    when,
+    quiet: flags.quietBuild ?? false,
+    pull: flags.pull === 'always' || undefined,
+    images,
+    report,
+  });
+  if (imageIds.size > 0 && !session.sharesImages)
+    report("warning: the cluster's nodes don't have the images built here: `flotilla image push` them to a registry");
+
+  await enableCompose(session.api, session.signal);
+  const followed = given ?? (await followState(session, session.group));
+  const orphans = given ? [] : orphansOf(project, followed.current());
+  if (flags.removeOrphans) await remove(session, orphans, followed);
+  else if (orphans.length > 0)
+    report(`warning: found orphan services (${orphans.join(', ')}): --remove-orphans removes them`);
+  const recreate = flags.forceRecreate ? 'all' : flags.recreate === false ? 'none' : 'changed';
+  const before = followed.current();
+  const stored = await applyProject(session, translation, { project, imageIds, recreate });
+  await pruneFiles(session);
+  const until = flags.wait ? 'healthy' : 'started';
+  return {
+    followed,
+    before,
+    goals: new Map([...stored].map(([name, written]) => [name, { written, until }] as const)),
+  };
+}
+
+function watch(session: Session, project: Project, options: Required<Start>): Promise<void> {
+  const { followed, images } = options;
+  const flags = { build: true, quietBuild: options.flags.quietBuild ?? false };
+  async function rebuild(name: string): Promise<void> {
+    const { goals } = await start(session, selectServices(project, [name], { dependencies: false }), {
+      flags,
+      images,
+      followed,
+    });
+    await awaitServices(session, goals, { followed });
+  }
+  return watchProject(session, { project, followed, rebuild });
+}

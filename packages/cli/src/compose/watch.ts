@@ -1,0 +1,163 @@
+/** Applies a project's `develop.watch` rules to changed files: it copies them into the containers, restarts a service or rebuilds it. */
+import { once } from 'node:events';
+import { existsSync, lstatSync, readFileSync, readlinkSync } from 'node:fs';
+import { join, posix, relative, resolve } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { OperatingError, messageOf, sleep, systemClock } from '@flotilla/base';
+import { type FollowedState, type Project, type WatchRule, restartService } from '@flotilla/compose/project';
+import { parseIgnoreRules } from '@flotilla/oci/build';
+import { watch } from 'chokidar';
+import { pack } from 'tar-stream';
+import { explainsItself } from '../terminal/failure-text.ts';
+import { runInPod, runningPods, wrapped } from './exec.ts';
+import { type Session, awaitServices, reportService } from './session.ts';
+
+export interface WatchOptions {
+  readonly project: Project;
+  readonly followed: FollowedState;
+  readonly rebuild: (service: string) => Promise<void>;
+}
+
+interface Trigger extends WatchRule {
+  readonly service: string;
+  /** Whether the path, and everything below it, is of no interest. */
+  readonly ignores: (path: string) => boolean;
+  readonly includes: (path: string) => boolean;
+  /** The paths that have changed since the last batch. */
+  readonly changed: Set<string>;
+}
+
+/** An editor or `git checkout` writes several files in a row. */
+const batchMs = 100;
+/** Version control, a cluster's state, and the temporary files of Vim, Emacs and JetBrains' editors. */
+const alwaysIgnored = [
+  '**/.git',
+  '**/.flotilla',
+  '**/*~',
+  '**/.*.sw?',
+  '**/4913',
+  '**/.#*',
+  '**/#*#',
+  '**/*___jb_*___',
+  '**/.idea',
+];
+
+/** Runs until the session's signal is aborted. */
+export async function watchProject(session: Session, options: WatchOptions): Promise<void> {
+  const { signal, report } = session;
+  const triggers = triggersOf(options.project);
+  const changes = new EventTarget();
+  const watchers = triggers.map((trigger) => {
+    // With `initial_sync`, the files that are there count as changed.
+    const ignoreInitial = !(trigger.initial_sync && trigger.action !== 'rebuild');
+    return watch(trigger.path, { ignored: trigger.ignores, ignoreInitial, followSymlinks: false })
+      .on('all', (_, path) => {
+        if (trigger.includes(path)) trigger.changed.add(path);
+        changes.dispatchEvent(new Event('change'));
+      })
+      .on('error', (error) => report(`warning: can't watch ${trigger.path}: ${messageOf(error)}`));
+  });
+  try {
+    await Promise.all(watchers.map((watcher) => new Promise<void>((ready) => watcher.on('ready', ready))));
+    report('Watching for changes; press Ctrl-C to stop');
+    while (!signal.aborted) {
+      if (triggers.every(({ changed }) => changed.size === 0)) await once(changes, 'change', { signal });
+      await sleep(systemClock, batchMs, signal);
+      for (const name of Object.keys(options.project.services)) {
+        const own = triggers.filter(({ service, changed }) => service === name && changed.size > 0);
+        const batch = own.map((trigger) => ({ ...trigger, changed: new Set(trigger.changed) }));
+        for (const { changed } of own) changed.clear();
+        await react(session, { ...options, name, batch }).catch((error: unknown) => {
+          // A typo in a source file must not end the watch.
+          if (signal.aborted || !explainsItself(error)) throw error;
+          report(`warning: ${error.message}`);
+        });
+      }
+    }
+  } finally {
+    await Promise.all(watchers.map((watcher) => watcher.close()));
+  }
+}
+
+function triggersOf(project: Project): readonly Trigger[] {
+  return Object.entries(project.services).flatMap(([service, { develop, build }]) => {
+    const { context = project.directory, dockerfile = 'Dockerfile' } = build ?? {};
+    const ignoreFile =
+      build && [`${resolve(context, dockerfile)}.dockerignore`, join(context, '.dockerignore')].find(existsSync);
+    const dockerignore = ignoreFile ? readFileSync(ignoreFile, 'utf8').split('\n') : [];
+    return (develop?.watch ?? []).map((rule) => {
+      const ignored = [matcher(context, dockerignore), matcher(rule.path, [...(rule.ignore ?? []), ...alwaysIgnored])];
+      return {
+        ...rule,
+        service,
+        ignores: (path: string) => path !== rule.path && ignored.some((matches) => matches(path)),
+        includes: rule.include?.length ? matcher(rule.path, rule.include) : () => true,
+        changed: new Set<string>(),
+      };
+    });
+  });
+}
+
+/** @param patterns as in `.dockerignore` */
+function matcher(base: string, patterns: readonly string[]): (path: string) => boolean {
+  const rules = parseIgnoreRules(patterns);
+  return (path) => {
+    const below = Buffer.from(relative(base, path)).toString('latin1');
+    if (below === '' || below.startsWith('../') || !rules.ignores(below)) return false;
+    return !(rules.mayKeepBelow(below) && lstatSync(path, { throwIfNoEntry: false })?.isDirectory());
+  };
+}
+
+async function react(
+  session: Session,
+  options: WatchOptions & { name: string; batch: readonly Trigger[] },
+): Promise<void> {
+  const { project, followed, name, batch } = options;
+  const has = (action: WatchRule['action']): boolean => batch.some((trigger) => trigger.action === action);
+  const service = followed.current().get(name);
+  // A restarted container starts from its image, so the files have to get there by a build.
+  if (project.services[name]?.build && (has('rebuild') || has('sync+restart'))) return options.rebuild(name);
+  if (service && (has('restart') || has('sync+restart'))) {
+    const written = await restartService(session, service.object);
+    return awaitServices(session, new Map([[name, { written, until: 'started' }]]), { followed });
+  }
+  for (const trigger of batch.filter(({ action }) => action !== 'rebuild')) {
+    const pods = runningPods(service);
+    if (pods.length === 0)
+      throw new OperatingError('COMPOSE_NOT_UP', `service ${name} is not running: nothing is synced`);
+    const steps = await syncSteps(session, trigger);
+    for (const [pod, { command, input }] of pods.flatMap((one) => steps.map((step) => [one, step] as const))) {
+      const code = await runInPod(session, { pod, command, ...(input && { stdin: Readable.from([input]) }) });
+      if (code !== 0)
+        throw new OperatingError('COMPOSE_EXEC_FAILED', `${command[0]} in service ${name} exited with ${code}`);
+    }
+    reportService(session, name, `Synced ${trigger.changed.size === 1 ? '1 path' : `${trigger.changed.size} paths`}`);
+  }
+}
+
+/** Returns the commands that make a container's files equal to the changed ones, and the rule's own command. */
+async function syncSteps(session: Session, trigger: Trigger) {
+  const archive = pack();
+  const removed: string[] = [];
+  let entryCount = 0;
+  for (const path of trigger.changed) {
+    const target = posix.join('/', trigger.target ?? '', relative(trigger.path, path));
+    const stats = lstatSync(path, { throwIfNoEntry: false });
+    const header = { name: target.slice(1), mode: (stats?.mode ?? 0) & 0o777 };
+    if (!stats) removed.push(target);
+    else if (stats.isFile()) archive.entry(header, readFileSync(path));
+    else if (stats.isSymbolicLink()) archive.entry({ ...header, type: 'symlink', linkname: readlinkSync(path) });
+    else if (stats.isDirectory() && path !== trigger.path) archive.entry({ ...header, type: 'directory' });
+    else continue;
+    if (stats) entryCount++;
+  }
+  archive.finalize();
+  const { command, environment = {}, working_dir: workdir } = trigger.exec ?? {};
+  const env = Object.entries(environment).map(([key, value]) => (value === null ? key : `${key}=${value}`));
+  const steps: { command: readonly string[]; input?: Buffer }[] = [];
+  if (removed.length > 0) steps.push({ command: ['rm', '-rf', '--', ...removed] });
+  if (entryCount > 0) steps.push({ command: ['tar', '-xmf', '-', '-C', '/'], input: await buffer(archive) });
+  if (trigger.action === 'sync+exec' && command) steps.push({ command: wrapped(command, { env, workdir }, session) });
+  return steps;
+}

@@ -1,0 +1,81 @@
+/** Decides from a project's state how far a service has come since it was written. */
+import { isDeepStrictEqual } from 'node:util';
+import { isFinished, isTerminating } from '@flotilla/api';
+import type { StackService } from '../../stack-service/stack-service.ts';
+import type { ProjectState, ServiceState } from './project-state.ts';
+
+export interface Progress {
+  readonly outcome: 'pending' | 'done' | 'failed';
+  /** For people, such as `Healthy` or `Waiting: …`. */
+  readonly text: string;
+}
+
+export interface Goal {
+  /** The object as its write returned it. */
+  readonly written: StackService;
+  readonly until: 'started' | 'healthy';
+}
+
+/** A container that waits for one of these reasons won't start unless somebody changes something. */
+const hopelessReasons = /^(ErrImage|ImagePullBackOff|InvalidImageName|CreateContainer|RunContainerError)/;
+/** Many programs exit a few times until their database is up. */
+const toleratedRestarts = 3;
+
+export function progressOf(state: ProjectState, name: string, { written, until }: Goal): Progress {
+  const service = state.get(name);
+  if (!isCurrent(service, written)) return { outcome: 'pending', text: '' };
+  const { phase = 'Starting', message, update } = service.object.status ?? {};
+  const described = message ? `${phase}: ${message}` : phase;
+
+  if (update?.state === 'updating') return { outcome: 'pending', text: 'Updating' };
+  if (update?.state === 'rollback_started') return { outcome: 'pending', text: `Rolling back: ${update.message}` };
+  if (update && update.state !== 'completed' && !isDeepStrictEqual(update, written.status?.update)) {
+    const what = update.state === 'rollback_completed' ? 'Rolled back' : 'Update paused';
+    return { outcome: 'failed', text: `${what}: ${update.message}` };
+  }
+  switch (phase) {
+    case 'Failed':
+      return { outcome: 'failed', text: described };
+    case 'Completed':
+      return { outcome: 'done', text: 'Exited' };
+    case 'Ready':
+      return { outcome: 'done', text: hasHealthcheck(service.object) ? 'Healthy' : 'Started' };
+    case 'Running':
+      return { outcome: until === 'started' ? 'done' : 'pending', text: 'Started' };
+    case 'Unhealthy':
+      return { outcome: until === 'started' ? 'done' : 'failed', text: described };
+    case 'Starting':
+      return startingProgress(service, until) ?? { outcome: 'pending', text: described };
+    case 'Waiting':
+      return { outcome: 'pending', text: described };
+  }
+}
+
+const hasHealthcheck = ({ spec }: StackService): boolean => (spec.task.healthcheck?.test?.[0] ?? 'NONE') !== 'NONE';
+
+function startingProgress(service: ServiceState, until: Goal['until']): Progress | undefined {
+  const containers = service.pods
+    .filter((pod) => !isFinished(pod) && !isTerminating(pod))
+    .flatMap(({ status }) => status?.containerStatuses ?? []);
+  const stuck = containers.find(({ state }) => hopelessReasons.test(state?.waiting?.reason ?? ''))?.state?.waiting;
+  if (stuck) return { outcome: 'failed', text: `Failed: ${stuck.message ?? stuck.reason}` };
+  const restarts = Math.max(0, ...containers.map(({ restartCount }) => restartCount));
+  if (restarts === 0) return undefined;
+  if (until === 'started') return { outcome: 'done', text: 'Restarting' };
+  return restarts > toleratedRestarts ? { outcome: 'failed', text: 'Failed: it keeps exiting' } : undefined;
+}
+
+/** Returns the exit code of a service that has ended for good, and otherwise undefined. One that could never start has 1. */
+export function exitCodeOf(service: ServiceState | undefined, { written }: Pick<Goal, 'written'>): number | undefined {
+  if (!isCurrent(service, written) || !service.pods.every(isFinished)) return undefined;
+  const phase = service.object.status?.phase;
+  if (phase !== 'Failed') return phase === 'Completed' ? 0 : undefined;
+  const codes = service.pods.map(({ status }) => status?.containerStatuses?.[0]?.state?.terminated?.exitCode);
+  return codes.findLast(Boolean) ?? 1;
+}
+
+/** Whether the status describes what was written. */
+function isCurrent(service: ServiceState | undefined, { metadata }: StackService): service is ServiceState {
+  const { metadata: found, status } = service?.object ?? {};
+  return found?.uid === metadata.uid && (status?.observedGeneration ?? 0) >= (metadata.generation ?? 0);
+}

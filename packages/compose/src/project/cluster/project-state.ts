@@ -1,0 +1,74 @@
+/** A project's StackServices and pods, kept current by watches. */
+import { EventEmitter, once } from 'node:events';
+import { type Pod, pods } from '@flotilla/api';
+import { type ApiClient, createInformer, unlessNotFound } from '@flotilla/api-client';
+import type { TaskGroup } from '@flotilla/base';
+import { serviceLabel } from '../../stack-service/names.ts';
+import { type StackService, stackServices } from '../../stack-service/stack-service.ts';
+import { projectLabel } from '../translation/context.ts';
+import { nameAnnotation } from '../translation/service.ts';
+
+export interface ServiceState {
+  readonly object: StackService;
+  /** Oldest first. */
+  readonly pods: readonly Pod[];
+}
+
+/** Keyed by the services' names in the compose file. */
+export type ProjectState = ReadonlyMap<string, ServiceState>;
+
+/** A project's place in a cluster. */
+export interface Site {
+  readonly api: ApiClient;
+  readonly namespace: string;
+}
+
+function stateOf(objects: readonly StackService[], allPods: readonly Pod[]): ProjectState {
+  const age = ({ metadata }: Pod): string => `${metadata.creationTimestamp} ${metadata.name}`;
+  const sorted = allPods.toSorted((a, b) => (age(a) < age(b) ? -1 : 1));
+  return new Map(
+    objects.map((object) => {
+      const { name, annotations } = object.metadata;
+      const own = sorted.filter(({ metadata }) => metadata.labels?.[serviceLabel] === name);
+      return [annotations?.[nameAnnotation] ?? name, { object, pods: own }];
+    }),
+  );
+}
+
+export async function readState({ api, namespace }: Site): Promise<ProjectState> {
+  const [services, { items }] = await Promise.all([
+    // Until the add-on is enabled there is no such kind.
+    unlessNotFound(api.resource(stackServices).list({ namespace, labelSelector: projectLabel })),
+    api.resource(pods).list({ namespace, labelSelector: serviceLabel }),
+  ]);
+  return stateOf(services?.items ?? [], items);
+}
+
+export interface FollowedState {
+  current(): ProjectState;
+  /** Whether a StackService, which may be gone, has pods. */
+  hasPods(objectName: string): boolean;
+  /** Calls `check` now and after each change, until it returns true or throws, or the group is closed. */
+  until(check: (state: ProjectState) => boolean): Promise<void>;
+}
+
+/** Follows for as long as the group lives. The add-on must be enabled. */
+export async function followState({ api, namespace }: Site, group: TaskGroup): Promise<FollowedState> {
+  const services = createInformer(api, stackServices, { namespace, labelSelector: projectLabel });
+  const replicas = createInformer(api, pods, { namespace, labelSelector: serviceLabel });
+  const changes = new EventEmitter().setMaxListeners(0);
+  const changed = (): void => void changes.emit('change');
+  for (const informer of [services, replicas]) {
+    informer.onChange({ added: changed, updated: changed, deleted: changed });
+    informer.start(group);
+  }
+  await Promise.all([services.waitForSync(group.signal), replicas.waitForSync(group.signal)]);
+  const current = (): ProjectState => stateOf(services.list(), replicas.list());
+  return {
+    current,
+    hasPods: (name) => replicas.list().some(({ metadata }) => metadata.labels?.[serviceLabel] === name),
+    async until(check) {
+      while (!check(current())) await once(changes, 'change', { signal: group.signal });
+    },
+  };
+}

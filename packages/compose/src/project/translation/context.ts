@@ -1,0 +1,44 @@
+/** The context that the parts of the translation share, and the metadata of their objects. */
+import { type KubeObject, type StringMap, labelProblems } from '@flotilla/api';
+import { objectNameOf } from '../../stack-service/names.ts';
+import type { Project } from '../loader/project.ts';
+
+/** On all objects that `flotilla compose up` writes: the project's namespace. */
+export const projectLabel = 'compose.flotilla.dev/project';
+
+export const namespaceOf = (project: Project): string => objectNameOf(project.name);
+
+/** An `external` volume, secret or config, which must exist. */
+export interface External {
+  readonly kind: 'PersistentVolumeClaim' | 'Secret' | 'ConfigMap';
+  readonly name: string;
+}
+
+export interface Context {
+  readonly project: Project;
+  /** Whether the nodes see this machine's files. */
+  readonly sharesFiles: boolean;
+  /** Reports that a key has no effect, or not its usual one. */
+  readonly warn: (path: readonly string[], message: string) => undefined;
+  readonly addObject: (object: KubeObject) => void;
+  readonly addExternal: (external: External) => void;
+  /** Asks for a directory on this machine. */
+  readonly addDirectory: (path: string) => void;
+}
+
+export function metadataOf(project: Project, name: string, annotations: StringMap = {}): KubeObject['metadata'] {
+  const namespace = namespaceOf(project);
+  const labels = { [projectLabel]: namespace };
+  return { name, namespace, labels, ...(Object.keys(annotations).length > 0 && { annotations }) };
+}
+
+/** Docker's labels become annotations, whose keys have stricter rules. */
+export function annotationsOf(labels: StringMap | undefined, path: readonly string[], { warn }: Context): StringMap {
+  return Object.fromEntries(
+    Object.entries(labels ?? {}).filter(([key]) => {
+      const isValid = labelProblems('annotations', { [key]: '' }) === undefined;
+      if (!isValid) warn([...path, key], 'ignored: not a valid name for an annotation');
+      return isValid;
+    }),
+  );
+}

@@ -1,0 +1,66 @@
+/** Turns a project into the objects that describe it. It reads the files that the project names, and changes nothing. */
+import type { KubeObject } from '@flotilla/api';
+import { problemsOf } from '../../plan/problems.ts';
+import type { StackService } from '../../stack-service/stack-service.ts';
+import { invalid, located } from '../loader/document.ts';
+import { type Project, inDependencyOrder, withoutUnusedResources } from '../loader/project.ts';
+import { mapValues } from '../loader/shapes.ts';
+import type { Context, External } from './context.ts';
+import { ignoredKeys } from './honored.ts';
+import { stackServiceOf } from './service.ts';
+
+export interface Translation {
+  /** Keyed by their names in the file, each after those that it depends on. */
+  readonly services: ReadonlyMap<string, StackService>;
+  /** The claims, Secrets and ConfigMaps. */
+  readonly objects: readonly KubeObject[];
+  readonly externals: readonly External[];
+  /** The sources of bind mounts that have to be created. */
+  readonly directories: readonly string[];
+  /** One for each key that is not honored, with its file and line. */
+  readonly warnings: readonly string[];
+}
+
+/** Returns the warnings about `build` alone. */
+export function buildWarnings(project: Project): readonly string[] {
+  return ignoredKeys({ services: mapValues(project.services, ({ build }) => ({ build })) }).map((path) =>
+    located(project.positionOf(path), 'ignored: not supported'),
+  );
+}
+
+/** @throws OperatingError `COMPOSE_INVALID` */
+export function translate(project: Project, { sharesFiles }: Pick<Context, 'sharesFiles'>): Translation {
+  const objects = new Map<string, KubeObject>();
+  const externals: External[] = [];
+  const directories: string[] = [];
+  const warnings = new Set<string>();
+  const context: Context = {
+    project,
+    sharesFiles,
+    warn: (path, message) => void warnings.add(located(project.positionOf(path), message)),
+    addObject: (object) => void objects.set(`${object.kind}/${object.metadata.name}`, object),
+    addExternal: (external) => void externals.push(external),
+    addDirectory: (path) => void directories.push(path),
+  };
+  const { services, networks, volumes, secrets, configs } = withoutUnusedResources(project);
+  for (const path of ignoredKeys({ services, networks, volumes, secrets, configs }))
+    context.warn(path, 'ignored: not supported');
+
+  const translated = inDependencyOrder(project).map(([name, service]) => {
+    const position = project.positionOf(['services', name]);
+    if (!service.image && !service.build)
+      throw invalid(position, 'needs an image or a build: providers are not supported');
+    // JSON has no `undefined`, and the spec is compared with the stored one.
+    const object = JSON.parse(JSON.stringify(stackServiceOf(name, service, context))) as StackService;
+    const problems = problemsOf(object.spec);
+    if (problems.length > 0) throw invalid(position, problems.join('; '));
+    return [name, object] as const;
+  });
+  return {
+    services: new Map(translated),
+    objects: [...objects.values()],
+    externals,
+    directories,
+    warnings: [...warnings],
+  };
+}

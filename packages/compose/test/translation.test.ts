@@ -1,0 +1,136 @@
+/** From a compose file to StackServices, Secrets, ConfigMaps and claims. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { loadProject, translate } from '@flotilla/compose/project';
+
+function translated(t: Test, text: string, { files = {}, sharesFiles = true } = {}) {
+  const cwd = t.testdir(files);
+  writeFileSync(join(cwd, 'compose.yaml'), text);
+  const project = loadProject({ cwd, env: { TOKEN: 'secret' }, name: 'shop', warn: (message) => t.fail(message) });
+  const translation = translate(project, { sharesFiles });
+  const warnings = translation.warnings.map((warning) => warning.replace(/^.*?compose.yaml:/, ''));
+  return { ...translation, warnings, cwd, spec: translation.services.get('web')?.spec };
+}
+
+const web = (keys: string): string => `services: {web: {image: i, ${keys}}}`;
+
+await t.test('a service has its names, dependencies and settings', async (t) => {
+  const { services, spec, warnings } = translated(
+    t,
+    `
+services:
+  web:
+    image: i
+    command: run "a b"
+    environment: [A=1, UNSET]
+    user: www:www
+    restart: on-failure:3
+    links: ["my_db:sql"]
+    ports: ["127.0.0.1:8080:80", "0.0.0.0:53:53/udp", "[::]:53:53/udp", 9000]
+    healthcheck: {test: check, interval: 1500ms}
+    mem_limit: 1m
+    networks: [back]
+  my_db: {image: i, container_name: database, networks: {back: {aliases: [db.local]}}}
+networks: {back: {internal: true}}`,
+  );
+  const db = services.get('my_db');
+  t.same([...services.keys()], ['my_db', 'web'], 'dependencies come first');
+  t.same(db?.spec.task.networks, [{ name: 'back', internal: true, aliases: ['my_db', 'database', 'db.local', 'sql'] }]);
+  t.strictSame(spec, {
+    task: {
+      image: 'i',
+      pullPolicy: 'IfNotPresent',
+      command: ['run', 'a b'],
+      environment: { A: '1' },
+      user: 'www:www',
+      healthcheck: { test: ['CMD-SHELL', 'check'], intervalSeconds: 2 },
+      restart: { condition: 'on-failure', maxAttempts: 3 },
+      networks: [{ name: 'back', internal: true }],
+      limits: { memoryBytes: 1_048_576 },
+    },
+    ports: [
+      { target: 80, published: 8080, protocol: 'TCP', hostIP: '127.0.0.1' },
+      { target: 53, published: 53, protocol: 'UDP' },
+      { target: 9000, protocol: 'TCP' },
+    ],
+    dependsOn: [{ service: db?.metadata.name, condition: 'started' }],
+    update: { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' },
+  });
+  t.same(warnings, []);
+});
+
+await t.test("a service does not restart, unless it says so or uses Swarm's features", async (t) => {
+  const restartOf = (keys: string) => translated(t, web(keys)).spec?.task.restart;
+  t.same(restartOf(''), { condition: 'none' });
+  t.same(restartOf('restart: unless-stopped'), { condition: 'any' });
+  t.same(restartOf('restart: always, deploy: {restart_policy: {condition: none}}'), { condition: 'none' });
+  t.equal(restartOf('deploy: {update_config: {order: start-first}}'), undefined);
+  t.throws(() => restartOf('restart: sometimes'), /yaml:1: services.web.restart: must be one of no, always/);
+});
+
+await t.test('each key that is not honored is named with its line', async (t) => {
+  const { warnings, spec } = translated(
+    t,
+    `services:
+  web:
+    image: i
+    init: false
+    sysctls: {a: 1}
+    networks: {outer: {ipv4_address: 10.0.0.1}}
+    volumes: ["/var/run/docker.sock:/var/run/docker.sock", "nfs:/nfs"]
+    deploy: {resources: {limits: {pids: 3}}}
+    labels: {"a[0]": x, b: y}
+networks: {outer: {external: true}, unused: {attachable: true}}
+volumes: {nfs: {driver_opts: {type: nfs}}}`,
+  );
+  t.same(warnings.map((warning) => warning.split(' ', 2).join(' ')).toSorted(), [
+    '10: networks.outer.external:',
+    '11: volumes.nfs.driver_opts:',
+    '5: services.web.sysctls:',
+    '6: services.web.networks.outer.ipv4_address:',
+    '7: services.web.volumes:',
+    '8: services.web.deploy.resources.limits.pids:',
+    '9: services.web.labels.a[0]:',
+  ]);
+  t.match(translated(t, web('network_mode: host, ports: [80]')).warnings, [/ports: ignored in network mode host/]);
+  t.same(spec?.task.labels, { b: 'y' });
+  t.same(spec?.task.mounts, [{ type: 'volume', source: 'nfs', target: '/nfs' }]);
+});
+
+await t.test('secrets and configs are named by their content', async (t) => {
+  const text = (content: string): string => `${web('secrets: [token, outer], configs: [{source: site, mode: 0400}]')}
+secrets: {token: {environment: TOKEN}, outer: {external: true}}
+configs: {site: {content: ${content}}}`;
+  const [first, second] = [translated(t, text('one')), translated(t, text('two'))];
+  t.match(first.objects, [
+    { kind: 'Secret', metadata: { namespace: 'shop' }, data: { content: btoa('secret') } },
+    { kind: 'ConfigMap', data: { content: 'one' } },
+  ]);
+  t.match(first.spec?.task.files, [
+    { name: first.objects[0]?.metadata.name, target: '/run/secrets/token' },
+    { name: 'outer', target: '/run/secrets/outer' },
+    { name: first.objects[1]?.metadata.name, target: '/site', mode: 0o400 },
+  ]);
+  t.same(first.externals, [{ kind: 'Secret', name: 'outer' }]);
+  t.equal(first.objects[0]?.metadata.name, second.objects[0]?.metadata.name);
+  t.not(first.objects[1]?.metadata.name, second.objects[1]?.metadata.name);
+  t.throws(
+    () => translated(t, `${web('secrets: [a]')}\nsecrets: {a: {environment: NO}}`),
+    /:2: secrets.a: .* NO is not set/,
+  );
+});
+
+await t.test("a bind mount is this machine's path, or a copy for other machines", async (t) => {
+  const text = web('volumes: ["./file:/file:ro", "./absent:/absent", "/etc:/etc"]');
+  const files = { file: 'text' };
+  const local = translated(t, text, { files });
+  t.same(local.directories, [join(local.cwd, 'absent')]);
+  t.equal(local.spec?.task.mounts?.length, 3);
+
+  const remote = translated(t, text, { files, sharesFiles: false });
+  t.match(remote.spec?.task.files, [{ kind: 'Secret', target: '/file' }]);
+  t.match(remote.warnings, [/absent is not copied/]);
+  t.same(remote.directories, []);
+  t.throws(() => translated(t, web('volumes: [{type: bind, source: absent, target: /a}]')), /absent does not exist/);
+});

@@ -1,0 +1,30 @@
+/** `flotilla compose` as an ordinary user, on the cluster that `flotilla up` starts without a config. */
+import t from 'tap';
+import { sized } from '@flotilla/base/test/support/test-run';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { skipWithout } from '../../tools/programs.ts';
+import { startCluster } from '../support/cluster.ts';
+import { missingTools } from '../support/tools.ts';
+import { postgresVersion } from '../workloads/program-entries.ts';
+import { loadBusybox, testAttached, testConvert, testFailures, testShop, testUpdates } from './commands.ts';
+import { testGuestbook } from './guestbook.ts';
+
+await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kubectl', 'busybox') }, async (t) => {
+  const cluster = await startCluster(t, { isDefault: true });
+  await loadBusybox(cluster);
+  await t.test('a project in the background', (t) => testShop(t, cluster));
+  await t.test('up in the foreground', (t) => testAttached(t, cluster));
+  if (sized({ small: true, full: false })) return;
+
+  await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));
+  await t.test('scaling, orphans, rebuilds, restarts and a rollback', (t) => testUpdates(t, cluster));
+  await t.test('convert prints manifests that run', (t) => testConvert(t, cluster));
+  const skip =
+    missingTools('nginx', 'newuidmap') ||
+    (!postgresVersion && 'needs postgresql') ||
+    skipWithout('redis') ||
+    skipWithout('guestbook-packages');
+  await t.test('the example: nginx, Node, PostgreSQL, Redis and a migration', { skip }, (t) =>
+    testGuestbook(t, cluster),
+  );
+});
