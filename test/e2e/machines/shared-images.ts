@@ -69,7 +69,7 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
   await t.test('an image that is built on a server runs everywhere, also from a shared base', async (t) => {
     const dockerfile = 'FROM app\nRUN echo -n " and built" >>/version';
     const script = 'mkdir /var/lib/empty && echo "$1" | flotilla image build -t built -f - /var/lib/empty';
-    t.match(await c.host.sh(script, dockerfile), /^built docker.io\/library\/built:latest for all machines$/m);
+    t.match(await b.host.sh(script, dockerfile), /^built docker.io\/library\/built:latest for all machines$/m);
     t.same(await onWorkers('built', 'Always'), ['second and built', 'second and built']);
   });
 
