@@ -161,6 +161,11 @@ t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
     await t.rejects(building, { message: /\/token would hold the secret "t"/ });
   });
 
+  await t.test("nor is a cluster's state", async (t) => {
+    const files = { '.flotilla/ca.key': 'CANARY', 'sub/.flotilla/ca.key': 'CANARY', '.dockerignore': '!**/*.key' };
+    t.notMatch(textsOf(await build({ ...files, Dockerfile: 'FROM scratch\nCOPY . /' })), 'CANARY');
+  });
+
   await t.test('ADD downloads a URL', async (t) => {
     const server = createServer(({ url }, response) => {
       if (url === '/moved/file') response.writeHead(302, { location: '/file' }).end();

@@ -117,6 +117,9 @@ function failure(message: string, cause?: unknown): OperatingError {
   return new OperatingError('BUILD_FAILED', message, { cause });
 }
 
+/** `flotilla up` keeps its keys in the directory in which it runs, which is often the context. */
+const clusterState = '**/.flotilla';
+
 function readSources({ context, dockerfile: path = join(context, 'Dockerfile'), dockerfileText }: BuildRequest) {
   if (statSync(context, { throwIfNoEntry: false })?.isDirectory() !== true)
     throw failure(`the build context ${context} is not a directory`);
@@ -126,7 +129,7 @@ function readSources({ context, dockerfile: path = join(context, 'Dockerfile'), 
     readBuildFile(`${path}.dockerignore`, context) ?? readBuildFile(join(context, '.dockerignore'), context);
   return {
     dockerfile: parseDockerfile(text, relative('', path).startsWith('..') ? path : relative('', path)),
-    context: openContext(context, parseIgnoreRules(ignored?.split('\n') ?? [])),
+    context: openContext(context, parseIgnoreRules([...(ignored?.split('\n') ?? []), clusterState])),
   };
 }
 
