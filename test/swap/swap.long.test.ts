@@ -11,8 +11,9 @@ import { checkStreams } from './streams.ts';
 import { checkRevisions, checkTraffic, deploy, podsOf, remove, roll } from './workload.ts';
 
 const skip = controlPlaneMissing();
+const isFull = sized({ small: false, full: true });
 
-for (const [name, cell] of Object.entries(sized({ small: ciCells, full: allCells }))) {
+for (const [name, cell] of Object.entries(isFull ? allCells : ciCells)) {
   const needsAddOns = cell.dns === 'real' || cell.ingress === 'real';
   void t.test(name, { skip: skip || (needsAddOns && skipWithout('add-ons')) }, async (t) => {
     const cluster = await startMixedCluster(t, cell);
@@ -22,13 +23,13 @@ for (const [name, cell] of Object.entries(sized({ small: ciCells, full: allCells
     const podOf = async (app: string): Promise<string> => (await podsOf(cluster, app))[0]?.metadata.name ?? '';
     await checkStreams(t, cluster, { web: await podOf('web'), agent: await podOf('agent') });
     await checkRevisions(t, cluster);
-    await remove(t, cluster);
+    if (isFull) await remove(t, cluster);
     t.same(forbiddenRequests(cluster), [], 'no component lacks a right');
     t.comment(`CPU: ${(cluster.plane.host.cpuSeconds() + cluster.worker.host.cpuSeconds()).toFixed(1)} s`);
   });
 }
 
-if (sized({ small: false, full: true })) {
+if (isFull) {
   void t.test('leases-on-real', { skip }, (t) => takeTurns(t, 'real'));
   void t.test('leases-on-ours', { skip }, (t) => takeTurns(t, 'flotilla'));
   void t.test('move-in', { skip }, (t) => move(t, 'in'));
