@@ -6,6 +6,7 @@ import {
   compareQuantities,
   formatQuantity,
   parseQuantity,
+  roundedUpToMilli,
   subtractQuantities,
 } from './units/quantity.ts';
 
@@ -45,4 +46,19 @@ export function differenceOf(a: Amounts, b: Amounts): Amounts {
 
 export function larger(a: Quantity, b: Quantity): Quantity {
   return compareQuantities(a, b) < 0 ? b : a;
+}
+
+/** Rounds the amounts in some resource lists of a struct up to thousandths, which is Kubernetes' default for every such list. */
+export function withRoundedLists<Key extends string, T extends { readonly [Name in Key]?: ResourceList | undefined }>(
+  holder: T,
+  ...keys: readonly Key[]
+): T {
+  let result = holder;
+  for (const key of keys) {
+    const amounts = Object.entries<string>(holder[key] ?? {});
+    if (amounts.every(([, amount]) => roundedUpToMilli(amount) === amount)) continue;
+    const rounded = Object.fromEntries(amounts.map(([name, amount]) => [name, roundedUpToMilli(amount)]));
+    result = { ...result, [key]: rounded };
+  }
+  return result;
 }

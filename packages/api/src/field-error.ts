@@ -90,3 +90,19 @@ export function tooMany(field: string, actual: number, max: number): FieldError 
 export function fieldErrorText(error: FieldError): string {
   return `${error.field}: ${error.message}`;
 }
+
+/** Validation of a list or map stops beyond this many errors: finding all of them would only keep the server busy. */
+export const soughtErrorsMax = 1000;
+
+/** Like `flatMap`, for errors or warnings: it stops beyond `soughtErrorsMax`. */
+export function collect<T, Told = FieldError>(
+  items: readonly T[],
+  check: (item: T, index: number) => readonly Told[],
+): readonly Told[] {
+  const found: Told[] = [];
+  for (const [index, item] of items.entries()) {
+    for (const one of check(item, index)) found.push(one);
+    if (found.length > soughtErrorsMax) break;
+  }
+  return found;
+}

@@ -4,6 +4,7 @@
  * how objects are stored and what is allowed is defined by its `resource`, which all its versions share.
  */
 import type { Codec } from './schema/codec.ts';
+import type { FieldError } from './field-error.ts';
 import type { KubeObject } from './object.ts';
 import type { Resource } from './resource.ts';
 import type { Model } from './schema/schema.ts';
@@ -78,6 +79,8 @@ export interface Kind<T extends KubeObject = KubeObject, Stored extends KubeObje
   /** The conversion is lossless in both directions: fields that a version lacks are kept in annotations. */
   toStored(object: T): Stored;
   fromStored(object: Stored): T;
+  /** Rules that hold only for writes in this version, besides those of the resource. `old` is absent on create. */
+  validateVersion?(object: Stored, old: Stored | undefined): readonly FieldError[];
   /** Absent for built-in kinds, which are validated in their stored form. */
   readonly conversion?: Conversion;
 }

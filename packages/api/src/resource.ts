@@ -114,6 +114,8 @@ export interface Resource<T extends KubeObject = KubeObject> {
   /** All kinds in which it is served, the storage version first. */
   readonly versions: readonly Kind[];
   defaults(object: T): T;
+  /** The part of `defaults` that concerns the status. A write to the status subresource gets these alone. */
+  statusDefaults(object: T): T;
   /** Validates a new object, including its metadata. */
   validate(object: T): readonly FieldError[];
   /** Validates an update, including immutable fields. */

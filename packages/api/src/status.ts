@@ -4,7 +4,7 @@
  */
 import type { Status, StatusDetails } from './object.ts';
 import { messageOf } from '@flotilla/base';
-import { fieldErrorText, type FieldError } from './field-error.ts';
+import { fieldErrorText, soughtErrorsMax, type FieldError } from './field-error.ts';
 
 /** The one table from a Status' reason to its HTTP code (apimachinery `meta/v1/types.go`; `LeaderFenced` is Flotilla's own). */
 export const statusCodes = {
@@ -174,7 +174,8 @@ export function invalidObject(
 ): ApiError {
   const told = errors.slice(0, toldErrorsMax);
   const untold = errors.length - told.length;
-  const texts = [...new Set(told.map(fieldErrorText)), ...(untold > 0 ? [`and ${untold} more`] : [])];
+  const more = errors.length > soughtErrorsMax ? 'and many more' : `and ${untold} more`;
+  const texts = [...new Set(told.map(fieldErrorText)), ...(untold > 0 ? [more] : [])];
   const summary = texts.length === 1 ? (texts[0] ?? '') : `[${texts.join(', ')}]`;
   return failure({
     reason: 'Invalid',

@@ -1,4 +1,5 @@
 import {
+  configMaps,
   ApiError,
   alreadyExists,
   badRequest,
@@ -72,6 +73,18 @@ void t.test('an invalid object tells each field, once in the message', (t) => {
   const { message: summary, status: bounded } = invalidObject({ group: '', kind: 'Pod' }, 'x', many);
   t.ok(summary.endsWith('f99: Required value, and 900 more]'), summary);
   t.equal(bounded.details?.causes?.length, 100);
+  t.end();
+});
+
+void t.test('validation stops after a thousand errors', (t) => {
+  const labels = Object.fromEntries(Array.from({ length: 5_000 }, (_, index) => [`key ${index}`, '']));
+  const errors = configMaps.resource.validate({
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { name: 'x', namespace: 'a', labels },
+  });
+  t.equal(errors.length, 1001);
+  t.match(invalidObject(configMaps, 'x', errors).message, /, and many more\]$/u);
   t.end();
 });
 

@@ -18,6 +18,21 @@ const container = { name: 'a', image: 'i' };
 const ofPod = (spec: object) => warningsOf('v1 Pod', { spec: { containers: [container], ...spec } });
 const ofContainer = (more: object) => ofPod({ containers: [{ ...container, ...more }] });
 
+void t.test('pods are warned of removed volumes, dead annotations and unusual addresses', (t) => {
+  const annotations = { 'seccomp.security.alpha.kubernetes.io/pod': 'runtime/default' };
+  const spec = {
+    containers: [container],
+    volumes: [{ name: 'a', cephfs: { monitors: ['a'] } }],
+    hostAliases: [{ ip: '2001:DB8::1' }],
+  };
+  t.same(warningsOf('v1 Pod', { metadata: { name: 'x', annotations }, spec }), [
+    'metadata.annotations[seccomp.security.alpha.kubernetes.io/pod]: non-functional in v1.27+; use the "seccompProfile" field instead',
+    'spec.volumes[0].cephfs: deprecated in v1.28, non-functional in v1.31+',
+    'spec.hostAliases[0].ip: IPv6 address "2001:DB8::1" should be in RFC 5952 canonical format ("2001:db8::1")',
+  ]);
+  t.end();
+});
+
 void t.test('containers are warned of amounts, variables and ports that mislead', (t) => {
   t.same(
     ofContainer({

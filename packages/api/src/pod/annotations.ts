@@ -1,13 +1,38 @@
-/** The annotations of a pod that decide how it runs. They are given when it is made, and stay. */
-import { type FieldError, forbidden } from '../field-error.ts';
-import type { Pod } from '../object.ts';
+/** The annotations of a pod that Kubernetes reads itself. */
+import { type FieldError, forbidden, invalid } from '../field-error.ts';
+import type { Pod, PodTemplateSpec } from '../object.ts';
+import { appArmorPrefix, profileAnnotationErrors } from './profile-annotations.ts';
 
 /** Marks a mirror pod, the API server's copy of a static pod. Its value is the static pod's uid. */
 export const mirrorPodAnnotation = 'kubernetes.io/config.mirror';
-const appArmorPrefix = 'container.apparmor.security.beta.kubernetes.io/';
+const deletionCost = 'controller.kubernetes.io/pod-deletion-cost';
 
 export function isMirrorPod({ metadata }: Pick<Pod, 'metadata'>): boolean {
   return metadata.annotations?.[mirrorPodAnnotation] !== undefined;
+}
+
+function isInt32(text: string): boolean {
+  return /^(?:0|-?[1-9]\d{0,9})$/u.test(text) && Number(text) >= -(2 ** 31) && Number(text) < 2 ** 31;
+}
+
+/** @param path of the annotations. */
+export function validatePodAnnotations(pod: PodTemplateSpec, path: string): readonly FieldError[] {
+  const { annotations } = pod.metadata ?? {};
+  if (!annotations) return [];
+  const { [mirrorPodAnnotation]: mirrored, [deletionCost]: cost = '0' } = annotations;
+  return [
+    ...(mirrored === undefined || pod.spec.nodeName
+      ? []
+      : [
+          invalid(
+            `${path}[${mirrorPodAnnotation}]`,
+            mirrored,
+            'must set spec.nodeName if mirror pod annotation is set',
+          ),
+        ]),
+    ...(isInt32(cost) ? [] : [invalid(`${path}[${deletionCost}]`, cost, 'must be a 32bit integer')]),
+    ...profileAnnotationErrors(pod, path),
+  ];
 }
 
 /** A running pod that became a mirror would go on running, and nobody would see it. */

@@ -1,5 +1,5 @@
 /** The facts about a pod that the rules of its containers need. */
-import type { ObjectMeta, PodSpec, Volume } from '../object.ts';
+import type { Container, ObjectMeta, PodSpec, Volume } from '../object.ts';
 
 export interface PodContext {
   readonly spec: PodSpec;
@@ -14,4 +14,11 @@ export interface PodContext {
 /** Whether the pod's users are those of the machine. */
 export function hasHostUsers({ hostUsers }: PodSpec): boolean {
   return hostUsers !== false;
+}
+
+/** Init, main and ephemeral containers, each with its path. `path` is that of the spec. */
+export function allContainers(spec: PodSpec, path: string): readonly (readonly [container: Container, path: string])[] {
+  return (['initContainers', 'containers', 'ephemeralContainers'] as const).flatMap((list) =>
+    (spec[list] ?? []).map((container, index) => [container, `${path}.${list}[${index}]`] as const),
+  );
 }

@@ -6,6 +6,7 @@ import type {
   HTTPGetAction,
   Lifecycle,
   LifecycleHandler,
+  Pod,
   PodSpec,
   PodTemplateSpec,
   Probe,
@@ -13,8 +14,10 @@ import type {
   Volume,
   VolumeProjection,
 } from '../object.ts';
+import { withRoundedLists } from '../amounts.ts';
 import { isHugePages } from '../validation/resource-names.ts';
-import { totalRequests } from './total-requests.ts';
+import { defaultClaimSpec, defaultSources } from '../volume/defaults.ts';
+import { totalLimits, totalRequests } from './total-requests.ts';
 
 /** 0644: readable by all, writable by the owner. */
 const fileMode = 420;
@@ -29,12 +32,24 @@ export function withDefaults<T extends object, D extends Present<T>>(defaults: D
   return { ...defaults, ...set } as T & D;
 }
 
-/** An image without a tag, or with the tag `latest`, may change under its name. What is no name at all is refused later. */
+const pathComponent = /^[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*$/u;
+const registryHost = /^(?:[\da-zA-Z][-.\da-zA-Z]*|\[[:\da-fA-F]+\])(?::\d+)?$/u;
+const repositoryMaxLength = 255;
+
+/** Whether an image's name, without its tag and digest, is well-formed. */
+function isImageName(name: string): boolean {
+  const [first = '', ...rest] = name.split('/');
+  const hasHost = rest.length > 0 && /[.:A-Z]|^localhost$/u.test(first);
+  const path = hasHost ? rest : [...(rest.length === 0 ? ['library'] : []), first, ...rest];
+  if (/^[\da-f]{64}$/u.test(name) || path.join('/').length > repositoryMaxLength) return false;
+  return (!hasHost || registryHost.test(first)) && path.every((component) => pathComponent.test(component));
+}
+
+/** An image without a tag, or with the tag `latest`, may change under its name. A malformed reference has no tag at all. */
 function pullPolicy(image: string): 'Always' | 'IfNotPresent' {
-  const [name = '', digest] = image.split('@');
-  const isName = /^\S+$/u.test(name);
-  const tag = /:([^/:]+)$/u.exec(name)?.[1] ?? (digest === undefined && isName ? 'latest' : '');
-  return tag === 'latest' ? 'Always' : 'IfNotPresent';
+  const [tagged = '', digest] = image.split('@');
+  const name = tagged.replace(/:latest$/u, '');
+  return (name !== tagged || digest === undefined) && isImageName(name) ? 'Always' : 'IfNotPresent';
 }
 
 function defaultHttpGet(action: HTTPGetAction): HTTPGetAction {
@@ -64,13 +79,14 @@ function defaultHandler(handler: LifecycleHandler): LifecycleHandler {
 function defaultVariable(variable: EnvVar): EnvVar {
   const { valueFrom } = variable;
   if (!valueFrom) return variable;
-  const { fieldRef, resourceFieldRef } = valueFrom;
+  const { fieldRef, resourceFieldRef, fileKeyRef } = valueFrom;
   return {
     ...variable,
     valueFrom: {
       ...valueFrom,
       ...(fieldRef && { fieldRef: withDefaults({ apiVersion: 'v1' }, fieldRef) }),
       ...(resourceFieldRef && { resourceFieldRef: withDefaults({ divisor: '0' }, resourceFieldRef) }),
+      ...(fileKeyRef && { fileKeyRef: withDefaults({ optional: false }, fileKeyRef) }),
     },
   };
 }
@@ -89,12 +105,12 @@ function defaultContainer(container: Container): Container {
     ...withDefaults(
       {
         imagePullPolicy: pullPolicy(image),
-        resources: {},
         terminationMessagePath: '/dev/termination-log',
         terminationMessagePolicy: 'File',
       },
       container,
     ),
+    resources: withRoundedLists(container.resources ?? {}, 'limits', 'requests'),
     ...(env && { env: env.map(defaultVariable) }),
     ...(ports && { ports: ports.map((port) => withDefaults({ protocol: 'TCP' }, port)) }),
     ...(livenessProbe && { livenessProbe: defaultProbe(livenessProbe) }),
@@ -105,7 +121,12 @@ function defaultContainer(container: Container): Container {
 }
 
 function defaultFile(file: DownwardAPIVolumeFile): DownwardAPIVolumeFile {
-  return file.fieldRef ? { ...file, fieldRef: withDefaults({ apiVersion: 'v1' }, file.fieldRef) } : file;
+  const { fieldRef, resourceFieldRef } = file;
+  return {
+    ...file,
+    ...(fieldRef && { fieldRef: withDefaults({ apiVersion: 'v1' }, fieldRef) }),
+    ...(resourceFieldRef && { resourceFieldRef: withDefaults({ divisor: '0' }, resourceFieldRef) }),
+  };
 }
 
 function defaultProjection(source: VolumeProjection): VolumeProjection {
@@ -122,25 +143,17 @@ function defaultProjection(source: VolumeProjection): VolumeProjection {
 /** A volume without a source is an empty directory. */
 function defaultVolume(volume: Volume): Volume {
   const { name, ...sources } = volume;
-  const { configMap, secret, downwardAPI, projected, hostPath, iscsi, rbd, azureDisk, scaleIO, image } = sources;
-  const { ephemeral } = sources;
+  const { configMap, secret, downwardAPI, projected, image, ephemeral } = sources;
   const claim = ephemeral?.volumeClaimTemplate;
   if (Object.values(sources).every((source) => source === undefined)) return { name, emptyDir: {} };
   return {
-    ...volume,
+    ...defaultSources(volume),
     ...(configMap && { configMap: withDefaults({ defaultMode: fileMode }, configMap) }),
     ...(secret && { secret: withDefaults({ defaultMode: fileMode }, secret) }),
-    ...(hostPath && { hostPath: withDefaults({ type: '' }, hostPath) }),
-    ...(iscsi && { iscsi: withDefaults({ iscsiInterface: 'default' }, iscsi) }),
-    ...(rbd && { rbd: withDefaults({ pool: 'rbd', user: 'admin', keyring: '/etc/ceph/keyring' }, rbd) }),
-    ...(azureDisk && {
-      azureDisk: withDefaults({ cachingMode: 'ReadWrite', kind: 'Shared', fsType: 'ext4', readOnly: false }, azureDisk),
-    }),
-    ...(scaleIO && { scaleIO: withDefaults({ storageMode: 'ThinProvisioned', fsType: 'xfs' }, scaleIO) }),
     ...(image && { image: withDefaults({ pullPolicy: pullPolicy(image.reference ?? '') }, image) }),
     ...(claim && {
       ephemeral: {
-        volumeClaimTemplate: { ...claim, spec: withDefaults({ volumeMode: 'Filesystem' }, claim.spec) },
+        volumeClaimTemplate: { ...claim, spec: defaultClaimSpec(claim.spec) },
       },
     }),
     ...(downwardAPI && {
@@ -166,7 +179,7 @@ function defaultAccount(spec: PodSpec): Pick<PodSpec, 'serviceAccount' | 'servic
 
 /** Fills in the defaults of a pod's or template's spec. */
 export function defaultPodSpec(spec: PodSpec): PodSpec {
-  const { containers, initContainers, ephemeralContainers, volumes, terminationGracePeriodSeconds: grace = 0 } = spec;
+  const { containers, initContainers, ephemeralContainers, volumes, resources } = spec;
   return {
     ...withDefaults(
       {
@@ -176,10 +189,10 @@ export function defaultPodSpec(spec: PodSpec): PodSpec {
         securityContext: {},
         schedulerName: 'default-scheduler',
       },
-      spec,
+      withRoundedLists(spec, 'overhead'),
     ),
     ...defaultAccount(spec),
-    ...(grace < 0 && { terminationGracePeriodSeconds: 1 }),
+    ...(resources && { resources: withRoundedLists(resources, 'limits', 'requests') }),
     containers: containers.map(defaultContainer),
     ...(initContainers && { initContainers: initContainers.map(defaultContainer) }),
     ...(ephemeralContainers && { ephemeralContainers: ephemeralContainers.map(defaultContainer) }),
@@ -207,6 +220,15 @@ function withHostPorts({ ports, ...container }: Container): Container {
 
 const sharedByPod: readonly string[] = ['cpu', 'memory'];
 
+/** Huge pages cannot be overcommitted, so a pod with pod-level resources is limited to those of its containers. */
+function withPodHugePages(spec: PodSpec): PodSpec {
+  const { limits, requests } = spec.resources ?? {};
+  if (!limits && !requests) return spec;
+  const pages = Object.entries(totalLimits(spec)).filter(([name]) => isHugePages(name) && !requests?.[name]);
+  if (pages.length === 0) return spec;
+  return { ...spec, resources: { ...spec.resources, limits: { ...Object.fromEntries(pages), ...limits } } };
+}
+
 /** A pod with pod-level limits requests the sum of its containers' requests, or else its whole limit. */
 function withPodRequests(spec: PodSpec): PodSpec {
   const { limits } = spec.resources ?? {};
@@ -223,9 +245,20 @@ export function defaultPodOnly(spec: PodSpec): PodSpec {
     const resources = requestsFromLimits(container.resources);
     return { ...(spec.hostNetwork === true ? withHostPorts(container) : container), resources };
   };
-  return withPodRequests({
+  const { terminationGracePeriodSeconds: grace = 0 } = spec;
+  const completed = {
     ...withDefaults({ enableServiceLinks: true }, spec),
+    ...(grace < 0 && { terminationGracePeriodSeconds: 1 }),
     containers: spec.containers.map(defaulted),
     ...(spec.initContainers && { initContainers: spec.initContainers.map(defaulted) }),
-  });
+  };
+  return withPodRequests(withPodHugePages(completed));
+}
+
+/** `podIP` and the first of `podIPs` are the same. If they differ, the writer knows only `podIP`, so that wins. */
+export function defaultPodStatus(pod: Pod): Pod {
+  const { podIP = '', podIPs = [] } = pod.status ?? {};
+  const first = podIPs[0]?.ip ?? '';
+  if (podIP === first) return pod;
+  return { ...pod, status: { ...pod.status, ...(podIP === '' ? { podIP: first } : { podIPs: [{ ip: podIP }] }) } };
 }

@@ -22,6 +22,10 @@ export function totalRequests(spec: PodSpec): ResourceList {
   return resourceListOf(ofContainers(spec, 'requests'));
 }
 
+export function totalLimits(spec: PodSpec): ResourceList {
+  return resourceListOf(ofContainers(spec, 'limits'));
+}
+
 /**
  * The effective requests or limits of a pod: pod-level resources replace the sum over its containers, and the
  * RuntimeClass overhead is added. Overhead is added only to limits that are set.

@@ -120,7 +120,7 @@ function validateInitRules(container: Container, path: string, context: PodConte
   ];
 }
 
-const neverEphemeral = ['ports', 'resources', 'livenessProbe', 'readinessProbe', 'startupProbe', 'lifecycle'] as const;
+const neverEphemeral = ['ports', 'resizePolicy', 'restartPolicy', 'restartPolicyRules', ...onlyOfRunning] as const;
 const notForEphemeral = 'cannot be set for an Ephemeral Container';
 
 function ephemeralErrors(container: EphemeralContainer, path: string, others: ReadonlySet<string>) {
@@ -130,8 +130,9 @@ function ephemeralErrors(container: EphemeralContainer, path: string, others: Re
       ? []
       : [notFound(`${path}.targetContainerName`, targetContainerName)]),
     ...neverEphemeral.flatMap((key) =>
-      Object.keys(container[key] ?? {}).length === 0 ? [] : [forbidden(`${path}.${key}`, notForEphemeral)],
+      container[key] === undefined ? [] : [forbidden(`${path}.${key}`, notForEphemeral)],
     ),
+    ...(Object.keys(container.resources ?? {}).length === 0 ? [] : [forbidden(`${path}.resources`, notForEphemeral)]),
     ...each(volumeMounts, `${path}.volumeMounts`, (mount, at) =>
       (['subPath', 'subPathExpr'] as const).flatMap((key) =>
         (mount[key] ?? '') === '' ? [] : [forbidden(`${at}.${key}`, notForEphemeral)],

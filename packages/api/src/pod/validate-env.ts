@@ -64,6 +64,10 @@ export function validateFieldRef(
 ): readonly FieldError[] {
   if (apiVersion === '') return [missing(`${path}.apiVersion`)];
   if (fieldPath === '') return [missing(`${path}.fieldPath`)];
+  if (apiVersion !== 'v1') {
+    const detail = `error converting fieldPath: unsupported pod version: ${apiVersion}`;
+    return [invalid(`${path}.fieldPath`, fieldPath, detail)];
+  }
   const subscripted = fieldPathSubscript(fieldPath);
   if (subscripted) {
     const { map, key } = subscripted;

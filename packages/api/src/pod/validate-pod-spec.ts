@@ -1,17 +1,28 @@
 /** Validation of pod specs and templates, with the paths and texts of Kubernetes (`pkg/apis/core/validation`). */
 import type { ObjectMeta, PodResourceClaim, PodSpec, PodTemplateSpec } from '../object.ts';
 import { duplicate, forbidden, invalid, notFound, type FieldError } from '../field-error.ts';
-import { each, formatted, oneOf, optionalFormatted, optionalOneOf, repeated, within } from '../validation/checks.ts';
+import {
+  each,
+  formatted,
+  givenFormatted,
+  oneOf,
+  optionalFormatted,
+  optionalOneOf,
+  repeated,
+  within,
+} from '../validation/checks.ts';
 
 import { invalidAll, validateAnnotations, validateLabels } from '../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../validation/names.ts';
+import { validatePodAnnotations } from './annotations.ts';
 import type { PodContext } from './context.ts';
+import { profileMismatchErrors } from './profile-annotations.ts';
 import { validateContainers } from './validate-container.ts';
 import { validateHostPorts, validateNetworking } from './validate-network.ts';
 import { validateOverhead, validatePodResources } from './validate-resources.ts';
 import { validateScheduling } from './validate-scheduling.ts';
 import { validatePodSecurity } from './validate-security.ts';
-import { validateHostUsers, validateSystem } from './validate-system.ts';
+import { validateHostUsers, validateSystem, validateWindowsOptions } from './validate-system.ts';
 import { checkVolumes } from './validate-volumes.ts';
 
 const int32Max = 2 ** 31 - 1;
@@ -29,8 +40,8 @@ function claimErrors(claims: readonly PodResourceClaim[] | undefined, path: stri
       ...(count === 0
         ? [invalid(at, claim, 'must specify one of: `resourceClaimName`, `resourceClaimTemplateName`')]
         : []),
-      ...optionalFormatted(`${at}.resourceClaimName`, resourceClaimName, dnsSubdomainProblems),
-      ...optionalFormatted(`${at}.resourceClaimTemplateName`, resourceClaimTemplateName, dnsSubdomainProblems),
+      ...givenFormatted(`${at}.resourceClaimName`, resourceClaimName, dnsSubdomainProblems),
+      ...givenFormatted(`${at}.resourceClaimTemplateName`, resourceClaimTemplateName, dnsSubdomainProblems),
     ];
   });
 }
@@ -76,30 +87,22 @@ export function validatePodSpec(spec: PodSpec, path: string, metadata?: ObjectMe
     ...optionalFormatted(`${path}.nodeName`, spec.nodeName, dnsSubdomainProblems),
     ...within(`${path}.activeDeadlineSeconds`, spec.activeDeadlineSeconds, { min: 1, max: int32Max }),
     ...optionalFormatted(`${path}.priorityClassName`, spec.priorityClassName, dnsSubdomainProblems),
-    ...optionalFormatted(`${path}.runtimeClassName`, spec.runtimeClassName, dnsSubdomainProblems),
+    ...givenFormatted(`${path}.runtimeClassName`, spec.runtimeClassName, dnsSubdomainProblems),
     ...optionalOneOf(`${path}.preemptionPolicy`, spec.preemptionPolicy, ['PreemptLowerPriority', 'Never']),
     ...validateOverhead(spec.overhead, `${path}.overhead`),
     ...validateSystem(spec, path),
+    ...validateWindowsOptions(spec, path),
     ...variableFileErrors(spec, path),
   ];
-}
-
-const deletionCost = 'controller.kubernetes.io/pod-deletion-cost';
-
-/** Annotations that Kubernetes reads itself. */
-export function validatePodAnnotations(annotations: ObjectMeta['annotations'], path: string): readonly FieldError[] {
-  const cost = annotations?.[deletionCost];
-  if (cost === undefined) return [];
-  const isInt32 = /^(?:0|-?[1-9]\d{0,9})$/u.test(cost) && Math.abs(Number(cost) + 0.5) < int32Max + 1;
-  return isInt32 ? [] : [invalid(`${path}[${deletionCost}]`, cost, 'must be a 32bit integer')];
 }
 
 export function validatePodTemplate({ metadata, spec }: PodTemplateSpec, path: string): readonly FieldError[] {
   return [
     ...validateLabels(metadata?.labels, `${path}.labels`),
     ...validateAnnotations(metadata?.annotations, `${path}.annotations`),
-    ...validatePodAnnotations(metadata?.annotations, `${path}.annotations`),
+    ...validatePodAnnotations({ metadata, spec }, `${path}.annotations`),
     ...validatePodSpec(spec, `${path}.spec`),
+    ...profileMismatchErrors({ metadata, spec }, `${path}.spec`),
     ...(spec.ephemeralContainers?.length
       ? [forbidden(`${path}.spec.ephemeralContainers`, 'ephemeral containers not allowed in pod template')]
       : []),

@@ -1,11 +1,13 @@
 /** Rules for the new status of a pod, given its old status. */
 import type { Pod, PodStatus } from '../object.ts';
-import { forbidden, invalid, type FieldError } from '../field-error.ts';
+import { duplicate, forbidden, invalid, missing, type FieldError } from '../field-error.ts';
+import { entryOf } from '../object-rules.ts';
 import { ipErrors, isDualStack } from '../validation/addresses.ts';
-import { each } from '../validation/checks.ts';
+import { each, givenFormatted, repeated, within } from '../validation/checks.ts';
 import { immutable, invalidAll } from '../validation/metadata.ts';
-import { dnsSubdomainProblems, qualifiedNameProblems } from '../validation/names.ts';
+import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../validation/names.ts';
 import { restartsAfter } from './lifecycle.ts';
+import { userIds } from './validate-security.ts';
 
 const ownConditions = ['PodScheduled', 'Ready', 'Initialized'];
 
@@ -50,6 +52,61 @@ function addressErrors(
   ];
 }
 
+function userErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
+  return (['containerStatuses', 'initContainerStatuses', 'ephemeralContainerStatuses'] as const).flatMap((list) =>
+    each(status[list], `status.${list}`, ({ user }, at) => {
+      const path = `${at}.user.linux`;
+      if (!user?.linux) return [];
+      if (spec.os?.name === 'windows') return [forbidden(path, 'cannot be set for a windows pod')];
+      const { uid, gid, supplementalGroups } = user.linux;
+      return [
+        ...within(`${path}.uid`, uid, userIds),
+        ...within(`${path}.gid`, gid, userIds),
+        ...each(supplementalGroups, `${path}.supplementalGroups`, (group, field) => within(field, group, userIds)),
+      ];
+    }),
+  );
+}
+
+/** A status names each of the pod's claims at most once. It grants the node access to the claims that it names. */
+function claimErrors({ resourceClaimStatuses: statuses }: PodStatus, { spec }: Pod): readonly FieldError[] {
+  const known = new Set(spec.resourceClaims?.map(({ name }) => name));
+  const again = repeated(statuses, ({ name }) => name);
+  return each(statuses, 'status.resourceClaimStatuses', ({ name, resourceClaimName }, at, index) => [
+    ...(known.has(name)
+      ? []
+      : [invalid(`${at}.name`, name, 'must match the name of an entry in `spec.resourceClaims`')]),
+    ...(again.has(index) ? [duplicate(`${at}.name`, name)] : []),
+    ...givenFormatted(`${at}.name`, resourceClaimName, dnsSubdomainProblems),
+  ]);
+}
+
+/** The claim that the scheduler made for extended resources maps its requests to those of containers. */
+function extendedClaimErrors({ extendedResourceClaimStatus: claim }: PodStatus, { spec }: Pod): readonly FieldError[] {
+  if (!claim) return [];
+  const path = 'status.extendedResourceClaimStatus';
+  const { requestMappings: mappings, resourceClaimName } = claim;
+  const containers = new Map([...(spec.initContainers ?? []), ...spec.containers].map((one) => [one.name, one]));
+  const again = repeated(mappings, ({ containerName, requestName }) => `${containerName}/${requestName}`);
+  const noContainer = 'must match the name of an entry in spec.initContainers.name or spec.containers.name';
+  const noResource =
+    'must match the extended resource name of an entry in spec.initContainers.resources.requests or spec.containers.resources.requests';
+  return [
+    ...(mappings.length === 0 ? [missing(`${path}.requestMappings`, 'at least one request mapping is required')] : []),
+    ...each(mappings, `${path}.requestMappings`, ({ containerName, resourceName, requestName }, at, index) => {
+      const container = containers.get(containerName);
+      const isRequested = entryOf(container?.resources?.requests, resourceName) !== undefined;
+      return [
+        ...(container ? [] : [invalid(`${at}.containerName`, containerName, noContainer)]),
+        ...(container && !isRequested ? [invalid(`${at}.resourceName`, resourceName, noResource)] : []),
+        ...givenFormatted(`${path}.requestName`, requestName, dnsLabelProblems),
+        ...(again.has(index) ? [duplicate(`${at}.containerName`, containerName)] : []),
+      ];
+    }),
+    ...givenFormatted(`${path}.resourceClaimName`, resourceClaimName, dnsSubdomainProblems),
+  ];
+}
+
 /** Checks a status write. For example, it cannot nominate a node for a bound pod, nor undo the end of a container. */
 export function validatePodStatusUpdate({ status = {} }: Pod, oldPod: Pod): readonly FieldError[] {
   const { spec, status: old = {} } = oldPod;
@@ -66,6 +123,9 @@ export function validatePodStatusUpdate({ status = {} }: Pod, oldPod: Pod): read
       : []),
     ...immutable('status.qosClass', status.qosClass, old.qosClass),
     ...revivedErrors(status, oldPod),
+    ...userErrors(status, oldPod),
+    ...claimErrors(status, oldPod),
+    ...extendedClaimErrors(status, oldPod),
     ...addressErrors(status.podIPs, 'status.podIPs'),
     ...(hostIPs.length > 0 && hostIPs[0]?.ip !== hostIP
       ? [invalid('status.hostIPs[0].ip', hostIPs[0]?.ip, 'must be equal to `hostIP`')]

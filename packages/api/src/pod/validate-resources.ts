@@ -1,7 +1,16 @@
 /** Validation of what containers ask for, and pods as a whole: known resources, and no request above its limit. */
 import { entryOf } from '../object-rules.ts';
 import type { PodSpec, ResourceClaim, ResourceRequirements } from '../object.ts';
-import { duplicate, forbidden, invalid, missing, notFound, notSupported, type FieldError } from '../field-error.ts';
+import {
+  collect,
+  duplicate,
+  forbidden,
+  invalid,
+  missing,
+  notFound,
+  notSupported,
+  type FieldError,
+} from '../field-error.ts';
 import { compareQuantities, parseQuantity } from '../units/quantity.ts';
 import { each, optionalFormatted } from '../validation/checks.ts';
 import { dnsLabelProblems } from '../validation/names.ts';
@@ -12,7 +21,7 @@ import {
   isOvercommitAllowed,
   resourceNameErrors,
 } from '../validation/resource-names.ts';
-import { totalRequests } from './total-requests.ts';
+import { totalLimits, totalRequests } from './total-requests.ts';
 
 type NameCheck = (field: string, name: string) => readonly FieldError[];
 
@@ -23,7 +32,8 @@ function compare(a: string, b: string): -1 | 0 | 1 {
 /** Pages are given out whole: `hugepages-2Mi` come in multiples of 2Mi. */
 function pageErrors(name: string, amount: string, path: string): readonly FieldError[] {
   if (!isHugePages(name)) return [];
-  const size = parseQuantity(name.slice('hugepages-'.length)).nanos;
+  const sizeText = name.slice('hugepages-'.length);
+  const size = /^\d{1,18}(?:[KMGTPE]i|[kMGTPE])?$/u.test(sizeText) ? parseQuantity(sizeText).nanos : 0n;
   const isMultiple = size > 0n && parseQuantity(amount).nanos % size === 0n;
   return isMultiple ? [] : [invalid(path, amount, `${amount} is not positive integer multiple of ${name}`)];
 }
@@ -77,7 +87,7 @@ function requirementErrors(
   checkName: NameCheck,
 ): readonly FieldError[] {
   const listErrors = (list: typeof limits, listPath: string): readonly FieldError[] =>
-    Object.entries(list).flatMap(([name, amount]) => {
+    collect(Object.entries(list), ([name, amount]) => {
       const at = `${listPath}[${name}]`;
       const errors = [...checkName(at, name), ...amountErrors(at, name, amount)];
       return errors.length > 0 ? errors : pageErrors(name, amount, at);
@@ -129,6 +139,12 @@ export function validatePodResources(
     const detail = `must be greater than or equal to aggregate container requests of ${sum}`;
     return compare(sum, request) > 0 ? [invalid(`${path}.requests[${name}]`, request, detail)] : [];
   });
+  const tooFewPages = Object.entries(totalLimits(spec)).flatMap(([name, sum]) => {
+    const limit = entryOf(limits, name);
+    if (!isHugePages(name) || limit === undefined || compare(sum, limit) <= 0) return [];
+    const detail = `must be greater than or equal to aggregate container limits of ${sum}`;
+    return [invalid(`${path}.limits[${name}]`, limit, detail)];
+  });
   const above = containers.flatMap((container, index) =>
     Object.entries(container.resources?.limits ?? {}).flatMap(([name, limit]) => {
       const ofPod = entryOf(limits, name);
@@ -142,6 +158,7 @@ export function validatePodResources(
     ...requirementErrors(resources, path, podResourceErrors),
     ...claimErrors(claims, `${path}.claims`, claimNames),
     ...tooLittle,
+    ...tooFewPages,
     ...above,
   ];
 }

@@ -1,7 +1,7 @@
 /** Validation of how a container restarts by itself, whatever its pod's policy says. */
 import type { Container } from '../object.ts';
 import { forbidden, missing, tooMany, type FieldError } from '../field-error.ts';
-import { each, oneOf } from '../validation/checks.ts';
+import { each, knownValue } from '../validation/checks.ts';
 
 const policies = ['Always', 'Never', 'OnFailure'];
 const actions = ['Restart', 'RestartAllContainers'];
@@ -16,17 +16,17 @@ export function validateRestart(container: Container, path: string): readonly Fi
     return [missing(`${path}.restartPolicy`, 'must specify restartPolicy when restart rules are used')];
   }
   return [
-    ...(restartPolicy === undefined ? [] : oneOf(`${path}.restartPolicy`, restartPolicy, policies)),
+    ...knownValue(`${path}.restartPolicy`, restartPolicy, policies),
     ...(restartPolicyRules.length > maxRules ? [tooMany(field, restartPolicyRules.length, maxRules)] : []),
     ...each(restartPolicyRules, field, ({ action, exitCodes }, at) => {
       const values = exitCodes?.values ?? [];
       return [
-        ...oneOf(`${at}.action`, action, actions),
+        ...knownValue(`${at}.action`, action, actions),
         ...(action === 'RestartAllContainers'
           ? [forbidden(`${at}.action`, 'kubelets of this cluster restart single containers only')]
           : []),
         ...(exitCodes
-          ? oneOf(`${at}.exitCodes.operator`, exitCodes.operator, operators)
+          ? knownValue(`${at}.exitCodes.operator`, exitCodes.operator, operators)
           : [missing(`${at}.exitCodes`, 'must be specified')]),
         ...(values.length > maxExitCodes ? [tooMany(`${at}.exitCodes.values`, values.length, maxExitCodes)] : []),
       ];

@@ -13,7 +13,7 @@ import { hasHostUsers } from './context.ts';
 import { relativePathErrors } from '../validation/paths.ts';
 
 /** The ids of users and groups lie in this range. */
-const ids = { min: 0, max: 2 ** 31 - 1 };
+export const userIds = { min: 0, max: 2 ** 31 - 1 };
 const profileTypes = ['Localhost', 'RuntimeDefault', 'Unconfined'];
 
 function seccompErrors(profile: SeccompProfile | undefined, path: string): readonly FieldError[] {
@@ -62,8 +62,8 @@ export function validateSecurityContext(
   const { privileged, procMount, allowPrivilegeEscalation, capabilities } = context;
   const mayNotRise = allowPrivilegeEscalation === false;
   return [
-    ...within(`${path}.runAsUser`, context.runAsUser, ids),
-    ...within(`${path}.runAsGroup`, context.runAsGroup, ids),
+    ...within(`${path}.runAsUser`, context.runAsUser, userIds),
+    ...within(`${path}.runAsGroup`, context.runAsGroup, userIds),
     ...knownValue(`${path}.procMount`, procMount, ['Default', 'Unmasked']),
     ...(procMount === 'Unmasked' && hasHostUsers(spec)
       ? [invalid(`${path}.procMount`, procMount, '`hostUsers` must be false to use `Unmasked`')]
@@ -109,10 +109,10 @@ function sysctlErrors(sysctls: readonly Sysctl[] | undefined, path: string, spec
 
 function contextErrors(context: PodSecurityContext, path: string, spec: PodSpec): readonly FieldError[] {
   return [
-    ...within(`${path}.fsGroup`, context.fsGroup, ids),
-    ...within(`${path}.runAsUser`, context.runAsUser, ids),
-    ...within(`${path}.runAsGroup`, context.runAsGroup, ids),
-    ...each(context.supplementalGroups, `${path}.supplementalGroups`, (group, at) => within(at, group, ids)),
+    ...within(`${path}.fsGroup`, context.fsGroup, userIds),
+    ...within(`${path}.runAsUser`, context.runAsUser, userIds),
+    ...within(`${path}.runAsGroup`, context.runAsGroup, userIds),
+    ...each(context.supplementalGroups, `${path}.supplementalGroups`, (group, at) => within(at, group, userIds)),
     ...(spec.shareProcessNamespace === true && spec.hostPID === true
       ? [invalid(`${path}.shareProcessNamespace`, true, 'ShareProcessNamespace and HostPID cannot both be enabled')]
       : []),

@@ -1,17 +1,9 @@
 /** Validation of what a pod shares with its machine, and of what only some operating systems have. */
-import type { Container, PodSpec } from '../object.ts';
-import { forbidden, missing, notSupported, type FieldError } from '../field-error.ts';
-import { hasHostUsers } from './context.ts';
-
-type Place = readonly [container: Pick<Container, 'securityContext' | 'volumeDevices'>, path: string];
-
-function allContainers({ initContainers = [], containers, ephemeralContainers = [] }: PodSpec, path: string): Place[] {
-  return [
-    ...initContainers.map((container, index): Place => [container, `${path}.initContainers[${index}]`]),
-    ...containers.map((container, index): Place => [container, `${path}.containers[${index}]`]),
-    ...ephemeralContainers.map((container, index): Place => [container, `${path}.ephemeralContainers[${index}]`]),
-  ];
-}
+import type { PodSpec, WindowsSecurityContextOptions } from '../object.ts';
+import { collect, forbidden, invalid, missing, notSupported, type FieldError } from '../field-error.ts';
+import { givenFormatted } from '../validation/checks.ts';
+import { dnsSubdomainProblems } from '../validation/names.ts';
+import { allContainers, hasHostUsers } from './context.ts';
 
 /** A pod with users of its own shares no namespace of the machine. */
 export function validateHostUsers(spec: PodSpec, path: string): readonly FieldError[] {
@@ -64,7 +56,7 @@ function forbiddenFields(
   detail: string,
 ): readonly FieldError[] {
   return names
-    .filter((name) => ![undefined, false].includes(Reflect.get(object, name) as undefined))
+    .filter((name) => Reflect.get(object, name) !== undefined)
     .map((name) => forbidden(`${path}.${name}`, detail));
 }
 
@@ -85,5 +77,83 @@ export function validateSystem(spec: PodSpec, path: string): readonly FieldError
     ...allContainers(spec, path).flatMap(([{ securityContext = {} }, at]) =>
       forbiddenFields(securityContext, `${at}.securityContext`, onlyElsewhere.container, detail),
     ),
+  ];
+}
+
+const credentialsMaxBytes = 64 * 1024;
+const domainMaxLength = 255;
+const userMaxLength = 104;
+const netBiosName = /^[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}$/u;
+const dnsLabel = /^[a-zA-Z\d](?:[-a-zA-Z\d]{0,61}[a-zA-Z\d])?$/u;
+
+function credentialProblems(credentials: string): readonly string[] {
+  if (credentials === '') return ['gmsaCredentialSpec cannot be an empty string'];
+  return Buffer.byteLength(credentials) > credentialsMaxBytes ? ['gmsaCredentialSpec size must be under 64 KiB'] : [];
+}
+
+/** `USER` or `DOMAIN\USER`. */
+function userNameProblems(name: string): readonly string[] {
+  if (name === '') return ['runAsUserName cannot be an empty string'];
+  if (/\p{Cc}/u.test(name)) return ['runAsUserName cannot contain control characters'];
+  const [user = '', domain, ...more] = name.split('\\').toReversed();
+  if (more.length > 0) return ['runAsUserName cannot contain more than one backslash'];
+  const isDomain =
+    domain === undefined || netBiosName.test(domain) || domain.split('.').every((label) => dnsLabel.test(label));
+  const rules = [
+    [(domain ?? '').length > domainMaxLength, 'Domain length must be under 256 characters'],
+    [!isDomain, "Domain doesn't match the NetBios nor the DNS format"],
+    [user === '', 'User cannot be empty'],
+    [user.length > userMaxLength, `User length must not be longer than ${userMaxLength} characters`],
+    [/^[. ]+$/u.test(user), 'User cannot contain only periods or spaces'],
+    [/["/:;|=,+*?<>@[\]]/u.test(user), 'User cannot contain the following characters: "/\\:;|=,+*?<>@[]'],
+  ] as const;
+  return rules.filter(([isBroken]) => isBroken).map(([, text]) => `runAsUserName's ${text}`);
+}
+
+function optionErrors(options: WindowsSecurityContextOptions | undefined, holderPath: string): readonly FieldError[] {
+  if (!options) return [];
+  const path = `${holderPath}.securityContext.windowsOptions`;
+  return [
+    ...givenFormatted(`${path}.gmsaCredentialSpecName`, options.gmsaCredentialSpecName, dnsSubdomainProblems),
+    ...givenFormatted(`${path}.gmsaCredentialSpec`, options.gmsaCredentialSpec, credentialProblems),
+    ...givenFormatted(`${path}.runAsUserName`, options.runAsUserName, userNameProblems),
+  ];
+}
+
+/** Either all containers of a pod are host processes, on the host's network, or none is. */
+function hostProcessErrors(spec: PodSpec, path: string): readonly FieldError[] {
+  const ofPod = spec.securityContext?.windowsOptions?.hostProcess;
+  const containers = allContainers(spec, path).map(([{ securityContext }, at]) => ({
+    isHostProcess: securityContext?.windowsOptions?.hostProcess ?? ofPod ?? false,
+    field: `${at}.securityContext.windowsOptions.hostProcess`,
+  }));
+  const count = containers.filter(({ isHostProcess }) => isHostProcess).length;
+  const all = 'If pod contains any hostProcess containers then all containers must be HostProcess containers';
+  return [
+    ...collect(containers, ({ isHostProcess, field }) =>
+      ofPod === undefined || isHostProcess === ofPod
+        ? []
+        : [
+            invalid(
+              field,
+              isHostProcess,
+              `pod hostProcess value must be identical if both are specified, was ${ofPod}`,
+            ),
+          ],
+    ),
+    ...(count > 0 && count < containers.length ? [invalid(path, '', all)] : []),
+    ...(count > 0 && spec.hostNetwork !== true
+      ? [invalid(`${path}.hostNetwork`, false, 'hostNetwork must be true if pod contains any hostProcess containers')]
+      : []),
+  ];
+}
+
+export function validateWindowsOptions(spec: PodSpec, path: string): readonly FieldError[] {
+  return [
+    ...optionErrors(spec.securityContext?.windowsOptions, path),
+    ...collect(allContainers(spec, path), ([{ securityContext }, at]) =>
+      optionErrors(securityContext?.windowsOptions, at),
+    ),
+    ...hostProcessErrors(spec, path),
   ];
 }

@@ -14,23 +14,30 @@ import type {
 } from '../object.ts';
 import { duplicate, forbidden, invalid, missing, type FieldError } from '../field-error.ts';
 import { parseQuantity } from '../units/quantity.ts';
-import { each, formatted, notEmpty, oneOf, repeated, tokenLifeErrors } from '../validation/checks.ts';
+import {
+  each,
+  formatted,
+  notEmpty,
+  oneOf,
+  optionalFormatted,
+  repeated,
+  tokenLifeErrors,
+} from '../validation/checks.ts';
 import { validateAnnotations, validateLabels } from '../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../validation/names.ts';
-import { modeErrors, writtenPathErrors } from '../validation/paths.ts';
+import { modeErrors, relativePathErrors, writtenPathErrors } from '../validation/paths.ts';
 import { pullPolicies } from './validate-container.ts';
 import { fileFieldPaths, validateFieldRef, validateResourceRef } from './validate-env.ts';
 import { validateClaimSpec } from '../volume/claim-spec.ts';
 import {
   driverNameErrors,
-  flexErrors,
   hostPathErrors,
-  iscsiErrors,
   needs,
   nfsErrors,
   sourceErrors,
   type SourceChecks,
 } from '../volume/sources.ts';
+import { iscsiInterfaceErrors, vendorChecks } from '../volume/vendor-sources.ts';
 
 interface KeyedSource {
   readonly items?: readonly KeyToPath[] | undefined;
@@ -127,6 +134,9 @@ function ephemeralErrors({ volumeClaimTemplate }: EphemeralVolumeSource, path: s
   return [
     ...validateAnnotations(metadata?.annotations, `${at}.metadata.annotations`),
     ...validateLabels(metadata?.labels, `${at}.metadata.labels`),
+    ...Object.keys(metadata ?? {})
+      .filter((key) => key !== 'annotations' && key !== 'labels')
+      .map((key) => forbidden(`${at}.metadata.${key}`, 'cannot be set')),
     ...validateClaimSpec(spec, `${at}.spec`),
   ];
 }
@@ -149,34 +159,21 @@ function sourceChecks(isPod: boolean): SourceChecks<VolumeSource> {
   return {
     emptyDir: emptyDirErrors,
     hostPath: hostPathErrors,
-    gitRepo: needs('repository'),
-    gcePersistentDisk: needs('pdName'),
-    awsElasticBlockStore: needs('volumeID'),
+    gitRepo: ({ repository, directory = '' }, path) => [
+      ...notEmpty(`${path}.repository`, repository),
+      ...relativePathErrors(`${path}.directory`, directory),
+    ],
     secret: (source, path) => [...notEmpty(`${path}.secretName`, source.secretName), ...itemErrors(source, path)],
     nfs: nfsErrors,
-    iscsi: iscsiErrors,
-    glusterfs: needs('endpoints', 'path'),
-    flocker: needs(),
     persistentVolumeClaim: needs('claimName'),
-    rbd: needs('monitors', 'image'),
-    cinder: needs('volumeID'),
-    cephfs: needs('monitors'),
-    quobyte: needs('registry', 'volume'),
     downwardAPI: fieldVolumeErrors,
-    fc: needs(),
-    flexVolume: flexErrors,
     configMap: (source, path) => [...notEmpty(`${path}.name`, source.name), ...itemErrors(source, path)],
-    azureFile: needs('secretName', 'shareName'),
-    vsphereVolume: needs('volumePath'),
-    photonPersistentDisk: needs('pdID'),
-    portworxVolume: needs('volumeID'),
-    azureDisk: needs('diskName', 'diskURI'),
-    storageos: needs('volumeName'),
     projected: projectedErrors,
-    scaleIO: needs('gateway', 'system', 'volumeName'),
+    ...vendorChecks({ isPersistent: false }),
     csi: ({ driver, nodePublishSecretRef: secret }, path) => [
       ...driverNameErrors(`${path}.driver`, driver),
       ...(secret ? notEmpty(`${path}.nodePublishSecretRef.name`, secret.name) : []),
+      ...optionalFormatted(`${path}.name`, secret?.name, dnsSubdomainProblems),
     ],
     ephemeral: ephemeralErrors,
     image: (source, path) => imageErrors(source, path, isPod),
@@ -214,6 +211,7 @@ export function checkVolumes(
     const { name, persistentVolumeClaim: claim } = volume;
     const own = [
       ...sourceErrors<VolumeSource>(volume, at, pod ? checksOfPods : checksOfTemplates),
+      ...iscsiInterfaceErrors(name, volume.iscsi, at),
       ...ownClaimErrors(volume, at, pod),
       ...formatted(`${at}.name`, name, dnsLabelProblems),
       ...(usable.has(name) ? [duplicate(`${at}.name`, name)] : []),

@@ -1,6 +1,7 @@
 /** Warnings for the writer of a pod or of a template of pods. */
 import type { Container, KubeObject, PodSpec, PodTemplateSpec } from '../object.ts';
 import { entryOf } from '../object-rules.ts';
+import { ipWarnings } from '../validation/addresses.ts';
 import { each, repeated } from '../validation/checks.ts';
 import {
   fractionalByteWarnings,
@@ -10,6 +11,9 @@ import {
   nodeTermWarnings,
   warnedOf,
 } from '../validation/warnings.ts';
+import { claimSpecWarnings } from '../volume/claim-spec.ts';
+import { sourceWarnings } from '../volume/sources.ts';
+import { profileAnnotationWarnings } from './profile-annotations.ts';
 
 const required = 'requiredDuringSchedulingIgnoredDuringExecution';
 const preferred = 'preferredDuringSchedulingIgnoredDuringExecution';
@@ -36,9 +40,19 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
       const advice = entryOf(deadAnnotations, key);
       return advice === undefined ? [] : [`${prefix}metadata.annotations[${key}]: ${advice}`];
     }),
+    ...profileAnnotationWarnings({ metadata, spec }, `${prefix}metadata.annotations`),
+    ...each(spec.volumes, `${path}.volumes`, (volume, at) => [
+      ...sourceWarnings(volume, at),
+      ...claimSpecWarnings(volume.ephemeral?.volumeClaimTemplate?.spec, `${at}.ephemeral.volumeClaimTemplate.spec`),
+    ]),
     ...listWarnings(spec, path),
+    ...warnedOf([
+      (spec.terminationGracePeriodSeconds ?? 0) < 0,
+      `${path}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1`,
+    ]),
     ...fractionalByteWarnings(`${path}.overhead`, spec.overhead),
     ...containers.flatMap(({ item, at }) => containerWarnings(item, at)),
+    ...ports.flatMap(hostIpWarnings),
     ...portNumberWarnings(ports),
     ...portNameWarnings(ports),
   ];
@@ -115,13 +129,15 @@ function selectorWarnings(
   return labelSelector ? [] : [`${path}.labelSelector: a null labelSelector results in matching no pod`];
 }
 
-function listWarnings({ hostAliases, imagePullSecrets }: PodSpec, path: string): readonly string[] {
+function listWarnings({ hostAliases, imagePullSecrets, dnsConfig }: PodSpec, path: string): readonly string[] {
   const repeatedIps = repeated(hostAliases, ({ ip }) => ip);
   const repeatedNames = repeated(imagePullSecrets, ({ name = '' }) => name);
   return [
-    ...each(hostAliases, `${path}.hostAliases`, ({ ip }, at, index) =>
-      warnedOf([repeatedIps.has(index), `${at}.ip: duplicate ip "${ip}"`]),
-    ),
+    ...each(hostAliases, `${path}.hostAliases`, ({ ip }, at, index) => [
+      ...warnedOf([repeatedIps.has(index), `${at}.ip: duplicate ip "${ip}"`]),
+      ...ipWarnings(`${at}.ip`, ip),
+    ]),
+    ...each(dnsConfig?.nameservers, `${path}.dnsConfig.nameservers`, (ip, at) => ipWarnings(at, ip)),
     ...each(imagePullSecrets, `${path}.imagePullSecrets`, ({ name = '' }, at, index) =>
       warnedOf(
         [repeatedNames.has(index), `${at}.name: duplicate name ${JSON.stringify(name)}`],
@@ -160,6 +176,13 @@ function withFirstOfKey(
     if (key !== '') firsts.set(key, port);
     return [];
   });
+}
+
+function hostIpWarnings({ item, at }: Placed<Port>): readonly string[] {
+  const { name = '', hostPort, containerPort, protocol, hostIP } = item;
+  if (!hostIP || hostPort) return [];
+  const port = `{Name:${name} HostPort:0 ContainerPort:${containerPort} Protocol:${protocol} HostIP:${hostIP}}`;
+  return [`${at}: hostIP set without hostPort: ${port}`];
 }
 
 function portNumberWarnings(ports: readonly Placed<Port>[]): readonly string[] {

@@ -24,6 +24,8 @@ export interface VersionDefinition<T extends KubeObject, Stored extends KubeObje
   readonly fieldLabels?: Kind['fieldLabels'];
   toStored(object: T): Stored;
   fromStored(object: Stored): T;
+  /** As in `Kind`. */
+  validateVersion?(object: Stored, old: Stored | undefined): readonly FieldError[];
 }
 
 export interface KindDefinition<T extends KubeObject> {
@@ -56,6 +58,8 @@ export interface KindDefinition<T extends KubeObject> {
   readonly columns?: readonly Column<T>[];
   readonly otherVersions?: readonly VersionDefinition<KubeObject, T>[];
   defaults?(object: T): T;
+  /** The defaults of the status, which every write gets. */
+  statusDefaults?(object: T): T;
   /** Validates everything but metadata. */
   validate?(object: T): readonly FieldError[];
   /** Validates everything but metadata on update. Default: `validate`. */
@@ -144,6 +148,7 @@ function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strate
 function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, versions: readonly Kind[]): Resource<T> {
   const { group, plural, kind, namespaced, nameRule, notice, takesPlainFinalizers = false } = definition;
   const rules = { namespaced, nameRule, takesPlainFinalizers };
+  const statusDefaults = (object: T): T => definition.statusDefaults?.(object) ?? object;
   return {
     group,
     plural,
@@ -163,7 +168,8 @@ function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, version
       ...definition.fieldSelectors,
     },
     versions,
-    defaults: (object) => definition.defaults?.(object) ?? object,
+    defaults: (object) => statusDefaults(definition.defaults?.(object) ?? object),
+    statusDefaults,
     validate: (object) => [...validateMetadata(object.metadata, rules), ...(definition.validate?.(object) ?? [])],
     validateUpdate: (object, old) => [
       ...validateMetadataUpdate(object.metadata, old.metadata, rules),
@@ -218,6 +224,7 @@ export function defineKind<T extends KubeObject>(definition: KindDefinition<T>):
       deprecation: undefined,
       toStored: (object) => other.toStored(object),
       fromStored: (object) => other.fromStored(object as T),
+      validateVersion: (object, old) => other.validateVersion?.(object as T, old as T | undefined) ?? [],
     });
   }
   return stored;

@@ -151,3 +151,10 @@ export function quantityUnits(input: string | number): number {
 export function quantityMillis(input: string | number): number {
   return Number(divideAwayFromZero(parseQuantity(input).nanos, nanosPerMilli));
 }
+
+/** Rounds a canonical quantity away from zero to thousandths: `100u` becomes `1m`. */
+export function roundedUpToMilli(amount: string): string {
+  if (!/[nu]$|e-/u.test(amount)) return amount;
+  const { nanos, notation } = parseQuantity(amount);
+  return formatQuantity({ nanos: divideAwayFromZero(nanos, nanosPerMilli) * nanosPerMilli, notation });
+}

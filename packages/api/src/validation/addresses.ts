@@ -1,6 +1,6 @@
 /** Addresses and ranges of addresses, with the texts of Kubernetes' checks. */
 import { isIP, isIPv4 } from 'node:net';
-import { ipNumber, ipText, parseIpRange } from '@flotilla/base';
+import { ipNumber, ipText, parseIpRange, shortIpv6 } from '@flotilla/base';
 import { type FieldError, invalid } from '../field-error.ts';
 
 export interface Range {
@@ -33,9 +33,13 @@ export function isWithin(inner: Range, outer: Range): boolean {
   );
 }
 
+function withoutLeadingZeros(ip: string): string {
+  return ip.replace(/(^|\.)0+(?=\d)/gu, '$1');
+}
+
 /** `010.1.0.1`: some read the parts as octal numbers, others don't. */
 function hasLeadingZeros(ip: string): boolean {
-  const plain = ip.replace(/(^|\.)0+(?=\d)/gu, '$1');
+  const plain = withoutLeadingZeros(ip);
   return plain !== ip && isIPv4(plain);
 }
 
@@ -83,4 +87,22 @@ export function rangeErrors(field: string, cidr: string): readonly FieldError[] 
   if (isMapped(address)) return [invalid(field, cidr, 'must not have an IPv4-mapped IPv6 address')];
   const isWhole = !range.bits.slice(range.prefixLength).includes('1');
   return isWhole ? [] : [invalid(field, cidr, 'must not have bits set beyond the prefix length')];
+}
+
+/** Warns of an address that is accepted, but is not spelled as programs that compare texts expect. */
+export function ipWarnings(field: string, ip = ''): readonly string[] {
+  const plain = withoutLeadingZeros(ip);
+  if (hasLeadingZeros(ip)) {
+    const invalidSoon = 'will be considered invalid in a future Kubernetes release';
+    return [`${field}: non-standard IP address "${ip}" ${invalidSoon}: use "${plain}"`];
+  }
+  const short = shortIpv6(ip);
+  return short === ip ? [] : [`${field}: IPv6 address "${ip}" should be in RFC 5952 canonical format ("${short}")`];
+}
+
+/** As `ipWarnings`, for a valid CIDR. */
+export function rangeWarnings(field: string, cidr: string): readonly string[] {
+  const range = parseRange(cidr);
+  if (range?.family !== 6 || rangeText(range) === cidr) return [];
+  return [`${field}: IPv6 CIDR value "${cidr}" should be in RFC 5952 canonical format ("${rangeText(range)}")`];
 }

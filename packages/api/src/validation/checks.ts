@@ -1,6 +1,6 @@
 /** The checks that many kinds share; each returns the errors of one field. */
 import type { IntOrString } from '../object.ts';
-import { type FieldError, invalid, missing, notSupported } from '../field-error.ts';
+import { type FieldError, collect, invalid, missing, notSupported } from '../field-error.ts';
 import { percentOf } from '../int-or-percent.ts';
 import { invalidAll } from './metadata.ts';
 import { dnsSubdomainProblems, portNameProblems, portNumberProblems } from './names.ts';
@@ -68,7 +68,7 @@ export function optionalFormatted(
   return value === undefined || value === '' ? [] : invalidAll(field, value, format(value));
 }
 
-/** As `formatted`, for a text that may be left out. An empty one is a value, and is checked. */
+/** As `optionalFormatted`, for a field that is a pointer in Go: an empty text is a value, and must fit the format. */
 export function givenFormatted(
   field: string,
   value: string | undefined,
@@ -134,7 +134,7 @@ export function each<T, Told = FieldError>(
   path: string,
   check: (item: T, path: string, index: number) => readonly Told[],
 ): readonly Told[] {
-  return (items ?? []).flatMap((item, index) => check(item, `${path}[${index}]`, index));
+  return items ? collect(items, (item, index) => check(item, `${path}[${index}]`, index)) : [];
 }
 
 /** Values that an earlier item has already; empty ones don't count. */

@@ -1,6 +1,6 @@
 /** Validation of `metadata`, the same for all kinds but the format of the name. */
 import type { ObjectMeta, OwnerReference, StringMap } from '../object.ts';
-import { fieldErrorText, forbidden, invalid, missing, tooLong, type FieldError } from '../field-error.ts';
+import { collect, fieldErrorText, forbidden, invalid, missing, tooLong, type FieldError } from '../field-error.ts';
 import { deepEqual } from '../object-rules.ts';
 import { dnsLabelProblems, labelValueProblems, qualifiedNameProblems } from './names.ts';
 
@@ -21,7 +21,7 @@ export function invalidAll(field: string, value: unknown, problems: readonly str
 }
 
 export function validateLabels(labels: StringMap | undefined, path: string): readonly FieldError[] {
-  return Object.entries(labels ?? {}).flatMap(([key, value]) => [
+  return collect(Object.entries(labels ?? {}), ([key, value]) => [
     ...invalidAll(path, key, qualifiedNameProblems(key)),
     ...invalidAll(path, value, labelValueProblems(value)),
   ]);
@@ -31,7 +31,7 @@ export function validateAnnotations(annotations: StringMap | undefined, path: st
   const entries = Object.entries(annotations ?? {});
   const bytes = entries.reduce((sum, [key, value]) => sum + Buffer.byteLength(key) + Buffer.byteLength(value), 0);
   return [
-    ...entries.flatMap(([key]) => invalidAll(path, key, qualifiedNameProblems(key.toLowerCase()))),
+    ...collect(entries, ([key]) => invalidAll(path, key, qualifiedNameProblems(key.toLowerCase()))),
     ...(bytes > annotationsMaxBytes ? [tooLong(path, annotationsMaxBytes)] : []),
   ];
 }
@@ -62,7 +62,7 @@ function validateOwners(owners: readonly OwnerReference[], path: string): readon
           ),
         ]
       : [];
-  return [...owners.flatMap((owner) => validateOwner(owner, path)), ...clash];
+  return [...collect(owners, (owner) => validateOwner(owner, path)), ...clash];
 }
 
 const ownFinalizers = ['kubernetes', 'orphan', 'foregroundDeletion'];
@@ -100,7 +100,7 @@ function validateFinalizers(
 ): readonly FieldError[] {
   const both = finalizers.includes('orphan') && finalizers.includes('foregroundDeletion');
   return [
-    ...finalizers.flatMap((finalizer, index) =>
+    ...collect(finalizers, (finalizer, index) =>
       takesPlain
         ? invalidAll(path, finalizer, qualifiedNameProblems(finalizer))
         : finalizerErrors(path, finalizer, `${path}[${index}]`),
@@ -115,7 +115,7 @@ function validateNamespace(namespace: string, namespaced: boolean): readonly Fie
   return namespace === '' ? [missing(path)] : invalidAll(path, namespace, dnsLabelProblems(namespace));
 }
 
-function validateName({ name = '', generateName = '' }: ObjectMeta, nameRule: NameRule): readonly FieldError[] {
+export function validateName({ name = '', generateName = '' }: ObjectMeta, nameRule: NameRule): readonly FieldError[] {
   // A prefix may end with a dash, because more letters follow. Kubernetes overlooks the letter before that dash too.
   const prefixProblems = generateName === '' ? [] : nameRule(generateName.replace(/.-$/u, 'a'));
   const prefixErrors = invalidAll('metadata.generateName', generateName, prefixProblems);

@@ -28,7 +28,7 @@ export function isHugePages(name: string): boolean {
 }
 
 /** Names without a domain, or with Kubernetes' own. */
-function isNative(name: string): boolean {
+export function isNative(name: string): boolean {
   return !name.includes('/') || name.includes('kubernetes.io/');
 }
 

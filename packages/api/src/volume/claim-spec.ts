@@ -6,6 +6,7 @@ import { knownValue, notEmpty, optionalFormatted } from '../validation/checks.ts
 import { validateLabelSelector } from '../validation/label-selector.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../validation/names.ts';
 import { positiveAmountErrors } from '../validation/resource-names.ts';
+import { fractionalByteWarnings } from '../validation/warnings.ts';
 import { accessModeErrors } from './access-modes.ts';
 
 /** The source says what a new volume is filled with. */
@@ -47,5 +48,12 @@ export function validateClaimSpec(spec: PersistentVolumeClaimSpec, path: string)
     ...sourceErrors(spec.dataSourceRef, `${path}.dataSourceRef`),
     ...sourcesDiffer(spec, path),
     ...optionalFormatted(`${path}.volumeAttributesClassName`, spec.volumeAttributesClassName, dnsSubdomainProblems),
+  ];
+}
+
+export function claimSpecWarnings(spec: PersistentVolumeClaimSpec | undefined, path: string): readonly string[] {
+  return [
+    ...fractionalByteWarnings(`${path}.resources.requests`, spec?.resources?.requests),
+    ...fractionalByteWarnings(`${path}.resources.limits`, spec?.resources?.limits),
   ];
 }

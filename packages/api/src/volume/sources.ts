@@ -1,7 +1,7 @@
 /** Sources of storage: each kind of source has a check, and a volume has exactly one source. */
-import { forbidden, invalid, missing, type FieldError } from '../field-error.ts';
-import type { FlexVolumeSource, HostPathVolumeSource, ISCSIVolumeSource, NFSVolumeSource } from '../object.ts';
-import { knownValue, notEmpty, within } from '../validation/checks.ts';
+import { forbidden, invalid, missing, tooLong, type FieldError } from '../field-error.ts';
+import type { HostPathVolumeSource, NFSVolumeSource } from '../object.ts';
+import { knownValue, notEmpty } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../validation/names.ts';
 import { staysInside } from '../validation/paths.ts';
@@ -62,37 +62,30 @@ export function nfsErrors({ server, path }: NFSVolumeSource, at: string): readon
   ];
 }
 
-type Iscsi = Omit<ISCSIVolumeSource, 'secretRef'> & { readonly secretRef?: object | undefined };
-
-export function iscsiErrors(source: Iscsi, at: string): readonly FieldError[] {
-  const { targetPortal, iqn, lun, secretRef } = source;
-  const needsSecret = source.chapAuthDiscovery === true || source.chapAuthSession === true;
-  return [
-    ...notEmpty(`${at}.targetPortal`, targetPortal),
-    ...notEmpty(`${at}.iqn`, iqn),
-    ...(iqn === '' || /^(?:iqn|eui|naa)/u.test(iqn)
-      ? []
-      : [invalid(`${at}.iqn`, iqn, 'must be valid format starting with iqn, eui, or naa')]),
-    ...within(`${at}.lun`, lun, { min: 0, max: 255 }),
-    ...(needsSecret && !secretRef ? [missing(`${at}.secretRef`)] : []),
-  ];
-}
-
-export function flexErrors(
-  { driver, options = {} }: Pick<FlexVolumeSource, 'driver' | 'options'>,
-  at: string,
-): readonly FieldError[] {
-  return [
-    ...notEmpty(`${at}.driver`, driver),
-    ...Object.keys(options).flatMap((key) =>
-      /(?:^|\.)(?:kubernetes|k8s)\.io$/iu.test(key.split('/')[0] ?? '')
-        ? [invalid(`${at}.options[${key}]`, key, 'kubernetes.io and k8s.io namespaces are reserved')]
-        : [],
-    ),
-  ];
-}
+const driverMaxLength = 63;
 
 /** The name of a driver for the Container Storage Interface. */
 export function driverNameErrors(field: string, driver: string): readonly FieldError[] {
-  return driver === '' ? [missing(field)] : invalidAll(field, driver, dnsSubdomainProblems(driver.toLowerCase()));
+  if (driver === '') return [missing(field)];
+  return [
+    ...(driver.length > driverMaxLength ? [tooLong(field, driverMaxLength)] : []),
+    ...invalidAll(field, driver, dnsSubdomainProblems(driver.toLowerCase())),
+  ];
+}
+
+const removedSources = [
+  ['photonPersistentDisk', 'deprecated in v1.11, non-functional in v1.16+'],
+  ['gitRepo', 'deprecated in v1.11, and disabled by default in v1.33+'],
+  ['scaleIO', 'deprecated in v1.16, non-functional in v1.22+'],
+  ['flocker', 'deprecated in v1.22, non-functional in v1.25+'],
+  ['storageos', 'deprecated in v1.22, non-functional in v1.25+'],
+  ['quobyte', 'deprecated in v1.22, non-functional in v1.25+'],
+  ['glusterfs', 'deprecated in v1.25, non-functional in v1.26+'],
+  ['cephfs', 'deprecated in v1.28, non-functional in v1.31+'],
+  ['rbd', 'deprecated in v1.28, non-functional in v1.31+'],
+] as const;
+
+/** Warns of a source whose driver Kubernetes has removed. */
+export function sourceWarnings(volume: object, path: string): readonly string[] {
+  return removedSources.filter(([name]) => name in volume).map(([name, advice]) => `${path}.${name}: ${advice}`);
 }

@@ -2,8 +2,10 @@
 import type { Randomness } from '@flotilla/base';
 import type { KubeObject, NamedMeta, ObjectMeta } from '../object.ts';
 import { invalid } from '../field-error.ts';
+import { inOrder, withMetadata } from '../object-rules.ts';
 import type { Part } from '../resource.ts';
 import { badRequest, conflict, invalidObject } from '../status.ts';
+import { repeated } from '../validation/checks.ts';
 import { type Target, resourceOf } from './target.ts';
 
 /** A random UUID (version 4, RFC 9562). */
@@ -49,6 +51,19 @@ export function keptMetadata(metadata: NamedMeta, old: NamedMeta): NamedMeta {
     deletionTimestamp,
     deletionGracePeriodSeconds,
   };
+}
+
+/** Drops owner references that repeat an earlier one exactly, and warns the writer. */
+export function withDistinctOwners(object: KubeObject, writer: { warn(text: string): void }): KubeObject {
+  const { ownerReferences: owners = [] } = object.metadata;
+  if (owners.length < 2) return object;
+  const again = repeated(owners, (owner) => JSON.stringify(inOrder(owner)));
+  if (again.size === 0) return object;
+  const uids = owners.filter((_, index) => again.has(index)).map(({ uid }) => uid);
+  writer.warn(
+    `.metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: ${uids.join(', ')}`,
+  );
+  return withMetadata(object, { ownerReferences: owners.filter((_, index) => !again.has(index)) });
 }
 
 /** The body's namespace and name must match the URL, or be omitted. @throws ApiError BadRequest. */

@@ -20,7 +20,7 @@ import { timestamp } from '../units/time.ts';
 import { isOver } from './deletion.ts';
 import { type Desired, desiredBy } from './desired.ts';
 import { isApply, managedFieldsAfter } from './managed-fields-after.ts';
-import { checkVersion, keptMetadata, newMetadata, newUid } from './metadata.ts';
+import { checkVersion, keptMetadata, newMetadata, newUid, withDistinctOwners } from './metadata.ts';
 import { type ServedPart, servedPart } from './served-part.ts';
 import { type Target, resourceOf } from './target.ts';
 
@@ -101,7 +101,7 @@ function creation(request: WriteRequest, desired: Desired, dependencies: WriteDe
       const isDrawn = name === '' && generateName !== '';
       const given = { ...sent.metadata, name: isDrawn ? generatedName(generateName, () => randomness.next()) : name };
       const object = withDefaults(
-        target,
+        request,
         target.kind.toStored({ ...sent, metadata: newMetadata(given, target, identity) }),
         clock,
       );
@@ -112,9 +112,12 @@ function creation(request: WriteRequest, desired: Desired, dependencies: WriteDe
       return resource.strategy.prepareForCreate({ ...object, metadata: { ...object.metadata, managedFields } });
     },
     settle(_stored, proposed) {
-      const completed = withDefaults(target, { ...proposed, metadata: { ...proposed.metadata, ...identity } }, clock);
+      const completed = withDefaults(request, { ...proposed, metadata: { ...proposed.metadata, ...identity } }, clock);
       const object = resource.strategy.prepareForCreate(completed);
-      check(target, object, resource.validate(object));
+      check(target, object, [
+        ...resource.validate(object),
+        ...(target.kind.validateVersion?.(object, undefined) ?? []),
+      ]);
       for (const warning of resource.warnings(object, undefined)) request.warn(warning);
       return { type: 'put', object };
     },
@@ -163,9 +166,10 @@ function replacement(
     },
   };
 
-  /** A part of an object has no defaults of its own: those of the whole object have been stored with it. */
+  /** Other parts than the status have no defaults of their own: those of the whole object have been stored with it. */
   function defaulted(object: KubeObject): KubeObject {
-    return part.rules === 'object' ? withDefaults(target, object, dependencies.clock) : object;
+    if (part.rules === 'status') return resource.statusDefaults(withDistinctOwners(object, request));
+    return part.rules === 'object' ? withDefaults(request, object, dependencies.clock) : object;
   }
 
   function prepared(object: KubeObject, stored: KubeObject): KubeObject {
@@ -185,7 +189,7 @@ function replacement(
   function problems(object: KubeObject, stored: KubeObject): readonly FieldError[] {
     switch (part.rules) {
       case 'object':
-        return resource.validateUpdate(object, stored);
+        return [...resource.validateUpdate(object, stored), ...(target.kind.validateVersion?.(object, stored) ?? [])];
       case 'status':
         return resource.validateStatusUpdate(object, stored);
       case 'none':
@@ -211,8 +215,9 @@ function withoutVersion(target: Target, desired: Desired): Desired {
   };
 }
 
-function withDefaults({ kind: { resource } }: Target, object: KubeObject, clock: Clock): KubeObject {
-  const completed = resource.defaults(object);
+function withDefaults(request: WriteRequest, object: KubeObject, clock: Clock): KubeObject {
+  const { resource } = request.target.kind;
+  const completed = resource.defaults(withDistinctOwners(object, request));
   return resource.strategy.defaultTimes?.(completed, timestamp(clock.wallMs())) ?? completed;
 }
 

@@ -72,7 +72,10 @@ t.before(async () => {
     const spec = { taints: [{ key: 'a', effect: 'NoSchedule' }] };
     await admin.create('/api/v1/nodes', { metadata: { name, labels: { mine: '1' } }, spec });
   }
-  await admin.create(pods, pod('mine', { nodeName: 'n1' }));
+  await admin.create(
+    pods,
+    pod('mine', { nodeName: 'n1', resourceClaims: [{ name: 'x', resourceClaimTemplateName: 'x' }] }),
+  );
   await admin.create(pods, pod('other', { nodeName: 'n2' }));
   await admin.create(pods, pod('waiting'));
 });

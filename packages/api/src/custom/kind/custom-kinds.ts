@@ -184,6 +184,7 @@ function resourceOf({ definition, version, schema, codec, model, versions }: Des
     ],
     fieldSelectors: selectorsOf(version, { namespaced }),
     versions,
+    statusDefaults: (object) => object,
     defaults: (object) => (codec().complete?.(object) as KubeObject | undefined) ?? object,
     validate: (object) => rules().validate(object),
     validateUpdate: (object, old) => rules().validateUpdate(object, old),

@@ -2,7 +2,7 @@
 import type { ConfigMap } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { ageColumn, integer, nameColumn } from '../../columns.ts';
-import { forbidden, invalid, tooLong, type FieldError } from '../../field-error.ts';
+import { collect, forbidden, invalid, tooLong, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -19,13 +19,13 @@ function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap): readonly 
     text.reduce((sum, [, value]) => sum + Buffer.byteLength(value), 0) +
     binary.reduce((sum, [, value]) => sum + Buffer.byteLength(value, 'base64'), 0);
   return [
-    ...text.flatMap(([key]) => [
+    ...collect(text, ([key]) => [
       ...invalidAll(`data[${key}]`, key, configKeyProblems(key)),
       ...(Object.hasOwn(binaryData, key)
         ? [invalid(`data[${key}]`, key, 'duplicate of key present in binaryData')]
         : []),
     ]),
-    ...binary.flatMap(([key]) => invalidAll(`binaryData[${key}]`, key, configKeyProblems(key))),
+    ...collect(binary, ([key]) => invalidAll(`binaryData[${key}]`, key, configKeyProblems(key))),
     ...(bytes > dataMaxBytes ? [tooLong('[]', dataMaxBytes)] : []),
   ];
 }

@@ -5,8 +5,8 @@ import { type FieldError, missing } from '../../field-error.ts';
 import type { EndpointAddress, EndpointSubset, Endpoints } from '../../object.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { endpointIpErrors, ipErrors } from '../../validation/addresses.ts';
-import { each, formatted, oneOf, optionalFormatted } from '../../validation/checks.ts';
+import { endpointIpErrors, ipErrors, ipWarnings } from '../../validation/addresses.ts';
+import { each, formatted, givenFormatted, oneOf, optionalFormatted } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -19,7 +19,7 @@ function addressErrors({ ip, hostname, nodeName }: EndpointAddress, path: string
   return [
     ...ipErrors(`${path}.ip`, ip),
     ...optionalFormatted(`${path}.hostname`, hostname, dnsLabelProblems),
-    ...optionalFormatted(`${path}.nodeName`, nodeName, dnsSubdomainProblems),
+    ...givenFormatted(`${path}.nodeName`, nodeName, dnsSubdomainProblems),
     ...endpointIpErrors(`${path}.ip`, ip),
   ];
 }
@@ -35,7 +35,7 @@ function subsetErrors({ addresses = [], notReadyAddresses = [], ports = [] }: En
       ...(ports.length > 1 ? formatted : optionalFormatted)(`${at}.name`, name, dnsLabelProblems),
       ...invalidAll(`${at}.port`, port, portNumberProblems(port)),
       ...oneOf(`${at}.protocol`, protocol, protocols),
-      ...optionalFormatted(`${at}.appProtocol`, appProtocol, qualifiedNameProblems),
+      ...givenFormatted(`${at}.appProtocol`, appProtocol, qualifiedNameProblems),
     ]),
   ];
 }
@@ -81,5 +81,11 @@ export const endpoints = defineKind<Endpoints>({
     return { ...object, subsets: withProtocols };
   },
   validate: ({ subsets }) => each(subsets, 'subsets', subsetErrors),
+  warnings: ({ subsets }) =>
+    each(subsets, 'subsets', (subset, path) =>
+      (['addresses', 'notReadyAddresses'] as const).flatMap((list) =>
+        each(subset[list], `${path}.${list}`, ({ ip }, at) => ipWarnings(`${at}.ip`, ip)),
+      ),
+    ),
   strategy: { allowCreateOnUpdate: true },
 });

@@ -1,5 +1,10 @@
-/** events.k8s.io/v1 beside the Event of the core group: other names for the same fields. */
+/** events.k8s.io/v1 beside the Event of the core group: other names for the same fields, and stricter rules. */
+import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type { Event, KubeObject, eventsV1 } from '../../object.ts';
+import { deepEqual } from '../../object-rules.ts';
+import { each } from '../../validation/checks.ts';
+import { finalizerErrors, immutable, validateName } from '../../validation/metadata.ts';
+import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 export function toEventsV1(stored: Event): eventsV1.Event {
   const {
@@ -54,4 +59,54 @@ export function fromEventsV1(object: KubeObject): Event {
     lastTimestamp,
     count,
   };
+}
+
+function seriesErrors({ series }: Event): readonly FieldError[] {
+  if (!series) return [];
+  return [
+    ...((series.count ?? 0) < 2 ? [invalid('series.count', '', 'should be at least 2')] : []),
+    ...(series.lastObservedTime ? [] : [missing('series.lastObservedTime')]),
+  ];
+}
+
+function newEventErrors(event: Event): readonly FieldError[] {
+  const { metadata, eventTime, type = '', source = {} } = event;
+  const deprecated = [
+    ...(['firstTimestamp', 'lastTimestamp', 'count'] as const).filter((field) => event[field]),
+    ...(source.component || source.host ? ['source'] : []),
+  ];
+  return [
+    ...validateName(metadata, dnsSubdomainProblems),
+    ...seriesErrors(event),
+    ...(eventTime ? [] : [missing('eventTime')]),
+    ...(type === 'Normal' || type === 'Warning' ? [] : [invalid('type', '', `has invalid value: ${type}`)]),
+    ...deprecated.map((field) => invalid(field, '', 'needs to be unset')),
+  ];
+}
+
+const fixedFields = [
+  'involvedObject',
+  'reason',
+  'message',
+  'firstTimestamp',
+  'lastTimestamp',
+  'count',
+  'type',
+  'eventTime',
+  'action',
+  'related',
+  'reportingInstance',
+] as const;
+
+/** In this API only the series of an event changes. Errors name most fields as the core group does. */
+export function validateEventsV1(event: Event, old: Event | undefined): readonly FieldError[] {
+  const finalizers = each(event.metadata.finalizers, 'metadata.finalizers', (name, at) => finalizerErrors(at, name));
+  if (!old) return [...finalizers, ...newEventErrors(event)];
+  return [
+    ...finalizers,
+    ...(deepEqual(event.series, old.series) ? [] : seriesErrors(event)),
+    ...fixedFields.flatMap((field) => immutable(field, event[field], old[field])),
+    ...immutable('source', event.source ?? {}, old.source ?? {}),
+    ...immutable('reportingController', event.reportingComponent, old.reportingComponent),
+  ];
 }

@@ -6,7 +6,7 @@ import { age } from '../../units/duration.ts';
 import { invalid, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { fromEventsV1, toEventsV1 } from './event-versions.ts';
+import { fromEventsV1, toEventsV1, validateEventsV1 } from './event-versions.ts';
 import { notEmpty } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { pathSegmentProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -121,10 +121,12 @@ export const events = defineKind<Event>({
       },
       toStored: fromEventsV1,
       fromStored: toEventsV1,
+      validateVersion: validateEventsV1,
     },
   ],
   // Recorders name an event after its object, which may be a role such as `system:node`.
   nameRule: pathSegmentProblems,
+  takesPlainFinalizers: true,
   fieldSelectors: {
     'involvedObject.kind': ({ involvedObject }) => involvedObject.kind ?? '',
     'involvedObject.namespace': ({ involvedObject }) => involvedObject.namespace ?? '',

@@ -1,5 +1,6 @@
 /** LimitRanges: how small and how large containers, pods and claims of a namespace may be. */
-import { entryOf } from '../../object-rules.ts';
+import { withRoundedLists } from '../../amounts.ts';
+import { entryOf, withMetadata } from '../../object-rules.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate, type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
@@ -134,7 +135,10 @@ export const limitRanges = defineKind<LimitRange>({
   columns: [nameColumn, createdColumn],
   defaults: (object) => ({
     ...object,
-    spec: { ...object.spec, limits: object.spec.limits.map(withDefaultLimits) },
+    spec: {
+      ...object.spec,
+      limits: object.spec.limits.map((item) => withDefaultLimits(withRoundedLists(item, ...bounds))),
+    },
   }),
   validate: ({ spec }) => {
     const again = repeated(spec.limits, ({ type }) => type);
@@ -143,5 +147,9 @@ export const limitRanges = defineKind<LimitRange>({
       ...itemErrors(item, path),
     ]);
   },
-  strategy: { allowCreateOnUpdate: true },
+  strategy: {
+    allowCreateOnUpdate: true,
+    // A LimitRange needs no name: Kubernetes gives it a UUID.
+    prepareForCreate: (object) => withMetadata(object, { name: object.metadata.name || (object.metadata.uid ?? '') }),
+  },
 });

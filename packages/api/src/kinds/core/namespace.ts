@@ -72,16 +72,17 @@ export const namespaces = defineKind<Namespace>({
     ageColumn,
   ],
   defaults: withNameLabel,
+  statusDefaults: (object) => ({ ...object, status: { ...object.status, phase: object.status?.phase ?? 'Active' } }),
   validate: ({ spec }) => (spec.finalizers ?? []).flatMap((name) => finalizerErrors('spec.finalizers', name)),
   validateUpdate: () => [],
   validateStatusUpdate: validateStatus,
   strategy: {
     deleteAnswer: 'object',
-    prepareForCreate: (object) => ({
-      ...object,
-      spec: { ...object.spec, finalizers: [...new Set([...(object.spec.finalizers ?? []), namespaceFinalizer])] },
-      status: { phase: 'Active' },
-    }),
+    prepareForCreate: (object) => {
+      const { finalizers: given = [] } = object.spec;
+      const finalizers = given.includes(namespaceFinalizer) ? given : [...given, namespaceFinalizer];
+      return { ...object, spec: { finalizers }, status: { phase: 'Active' } };
+    },
     // Finalizers change through the finalize endpoint only.
     prepareForUpdate: (object, { spec }) => ({ ...object, spec }),
     prepareForStatusUpdate: withNameLabel,

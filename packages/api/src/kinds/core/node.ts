@@ -1,14 +1,14 @@
 /** Nodes: the machines. Stored under `minions`, as they were first called. */
 import type { Node, NodeSpec, Taint } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
+import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, joined, nameColumn, none, text, wide } from '../../columns.ts';
 import { duplicate, forbidden, invalid, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { withDefaults } from '../../pod/pod-defaults.ts';
 import { taintEffects } from '../../pod/validate-scheduling.ts';
-import { parseRange, rangeErrors } from '../../validation/addresses.ts';
-import { each, oneOf, repeated } from '../../validation/checks.ts';
+import { parseRange, rangeErrors, rangeWarnings } from '../../validation/addresses.ts';
+import { each, oneOf, positive, repeated } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { proxySubresource } from './connections.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -108,6 +108,7 @@ function validateNode(node: Node): readonly FieldError[] {
   return [
     ...validateTaints(node),
     ...validateResources(node),
+    ...positive('nodeSwapStatus.capacity', node.status?.nodeInfo?.swap?.capacity),
     ...each(podCIDRs, 'spec.podCIDRs', (cidr, at) => rangeErrors(at, cidr)),
     ...(podCIDRs.length > 2 || (podCIDRs.length === 2 && families[0] === families[1])
       ? [invalid('spec.podCIDRs', podCIDRs, 'may specify no more than one CIDR for each IP family')]
@@ -127,24 +128,40 @@ function validateNodeStatus(node: Node): readonly FieldError[] {
 
 /** Set once, then fixed. */
 function validateNodeUpdate(object: Node, { spec: old }: Node): readonly FieldError[] {
-  const { podCIDRs = [], providerID = '' } = object.spec;
+  const { podCIDRs = [], providerID = '', externalID } = object.spec;
   return [
-    ...validateResources(object),
+    ...validateNode(object),
     ...((old.podCIDRs ?? []).length > 0 && !deepEqual(old.podCIDRs, podCIDRs)
       ? [forbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid')]
       : []),
     ...((old.providerID ?? '') !== '' && old.providerID !== providerID
       ? [forbidden('spec.providerID', 'node updates may not change providerID except from "" to valid')]
       : []),
-    ...validateTaints(object),
+    ...(externalID === old.externalID ? [] : [forbidden('spec.externalID', 'may not be updated')]),
   ];
 }
 
-/** Both forms of the range say the same. */
+/** `podCIDR` and the first of `podCIDRs` are the same. If they differ, the writer knows only `podCIDR`, so that wins. */
 function withBothRanges(spec: NodeSpec): NodeSpec {
   const { podCIDR = '', podCIDRs = [] } = spec;
-  if (podCIDR !== '') return { ...spec, podCIDRs: podCIDRs.length > 0 ? podCIDRs : [podCIDR] };
-  return podCIDRs[0] === undefined ? spec : { ...spec, podCIDR: podCIDRs[0] };
+  const [first = ''] = podCIDRs;
+  if (podCIDR === first) return spec;
+  return podCIDR === '' ? { ...spec, podCIDR: first } : { ...spec, podCIDRs: [podCIDR] };
+}
+
+/** Allocatable resources default to the node's capacity. */
+function defaultNodeStatus(node: Node): Node {
+  if (!node.status) return node;
+  const status = withRoundedLists(node.status, 'capacity', 'allocatable');
+  const { allocatable = status.capacity } = status;
+  return { ...node, status: { ...status, ...(allocatable && { allocatable }) } };
+}
+
+/** Kubernetes has removed dynamic kubelet configuration, and drops its fields. */
+function withoutKubeletConfig(node: Node): Node {
+  const { configSource: _source, ...spec } = node.spec;
+  const { config: _config, ...status } = node.status ?? {};
+  return { ...node, spec, ...(node.status && { status }) };
 }
 
 export const nodes = defineKind<Node>({
@@ -160,15 +177,17 @@ export const nodes = defineKind<Node>({
   fieldSelectors: { 'spec.unschedulable': ({ spec }) => String(spec.unschedulable ?? false) },
   columns,
   subresources: [proxySubresource('NodeProxyOptions')],
-  // Allocatable resources default to the node's capacity.
-  defaults: ({ spec, status, ...object }) => ({
-    ...object,
-    spec: withBothRanges(spec),
-    ...(status && { status: withDefaults({ ...(status.capacity && { allocatable: status.capacity }) }, status) }),
-  }),
+  defaults: (object) => ({ ...object, spec: withBothRanges(object.spec) }),
+  statusDefaults: defaultNodeStatus,
   validate: validateNode,
   validateUpdate: validateNodeUpdate,
   validateStatusUpdate: validateNodeStatus,
   // A kubelet registers its node with a status.
   isCreatedWithStatus: true,
+  strategy: {
+    prepareForCreate: withoutKubeletConfig,
+    prepareForUpdate: withoutKubeletConfig,
+    prepareForStatusUpdate: withoutKubeletConfig,
+  },
+  warnings: ({ spec }) => each(spec.podCIDRs, 'spec.podCIDRs', (cidr, at) => rangeWarnings(at, cidr)),
 });

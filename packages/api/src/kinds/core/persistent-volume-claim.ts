@@ -1,17 +1,22 @@
 /** PersistentVolumeClaims: storage that a pod asks for. */
+import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { forbidden, invalid } from '../../field-error.ts';
+import { type FieldError, collect, forbidden, invalid, notSupported } from '../../field-error.ts';
 import type { PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { compareQuantities, parseQuantity, quantityUnits } from '../../units/quantity.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { immutable } from '../../validation/metadata.ts';
-import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { immutable, invalidAll } from '../../validation/metadata.ts';
+import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
+import { isNative } from '../../validation/resource-names.ts';
 import { accessModesText } from '../../volume/access-modes.ts';
-import { validateClaimSpec } from '../../volume/claim-spec.ts';
-import { fractionalByteWarnings, hasAnnotation, warnedOf } from '../../validation/warnings.ts';
+import { claimSpecWarnings, validateClaimSpec } from '../../volume/claim-spec.ts';
+import { defaultClaimSpec } from '../../volume/defaults.ts';
+import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
+
+const classAnnotation = 'volume.beta.kubernetes.io/storage-class';
 
 /** Whether the old field `dataSource` supports this kind of source. */
 function isOldSource({ apiGroup = '', kind }: TypedLocalObjectReference): boolean {
@@ -37,6 +42,12 @@ function withBothSources(spec: PersistentVolumeClaimSpec): PersistentVolumeClaim
   return { ...spec, dataSource: source };
 }
 
+/** A claim that has a source keeps it, even if the client knows only the old field. */
+function withSources(claim: PersistentVolumeClaim, old?: PersistentVolumeClaim): PersistentVolumeClaim {
+  const hadSource = (old?.spec.dataSource ?? old?.spec.dataSourceRef) !== undefined;
+  return { ...claim, spec: withBothSources(hadSource ? claim.spec : withKnownSources(claim.spec)) };
+}
+
 function storageOf({ resources }: PersistentVolumeClaimSpec): string {
   return resources?.requests?.['storage'] ?? '0';
 }
@@ -54,7 +65,7 @@ const changeText =
  */
 function changeErrors({ spec }: PersistentVolumeClaim, { spec: before, status }: PersistentVolumeClaim) {
   const isBound = status?.phase === 'Bound';
-  const requests = { ...spec.resources?.requests, storage: storageOf(before) };
+  const requests = spec.resources?.requests && { ...spec.resources.requests, storage: storageOf(before) };
   const kept = {
     ...spec,
     ...(isBound && {
@@ -82,6 +93,52 @@ function changeErrors({ spec }: PersistentVolumeClaim, { spec: before, status }:
           ),
         ]
       : []),
+  ];
+}
+
+/** The class in the old annotation is fixed too. It may only move into `storageClassName`. */
+function classChangeErrors(claim: PersistentVolumeClaim, old: PersistentVolumeClaim): readonly FieldError[] {
+  const [now, before] = [claim, old].map(({ metadata }) => metadata.annotations?.[classAnnotation]);
+  const isNamedAnew = old.spec.storageClassName === undefined && claim.spec.storageClassName !== undefined;
+  if (before !== undefined && isNamedAnew) {
+    if (claim.spec.storageClassName !== before) return [forbidden('spec', changeText)];
+    if (now === undefined) return [];
+  }
+  return immutable(`metadata.annotations.${classAnnotation}`, now ?? '', before ?? '');
+}
+
+const resizeStates = [
+  'ControllerResizeInProgress',
+  'ControllerResizeInfeasible',
+  'NodeResizeInProgress',
+  'NodeResizeInfeasible',
+  'NodeResizePending',
+];
+
+/** Of Kubernetes' own resources, a claim has only storage. */
+function resourceErrors(field: string, name: string): readonly FieldError[] {
+  const malformed = invalidAll(field, name, qualifiedNameProblems(name));
+  if (malformed.length > 0 || name === 'storage' || !isNative(name)) return malformed;
+  return [notSupported(field, name, ['storage'])];
+}
+
+function validateStatus({ status = {} }: PersistentVolumeClaim): readonly FieldError[] {
+  const statesField = 'status.allocatedResourceStatuses';
+  return [
+    ...(['capacity', 'allocatedResources'] as const).flatMap((list) =>
+      collect(Object.entries(status[list] ?? {}), ([name, amount]) =>
+        isAbove('0', amount)
+          ? [invalid(`status.${list}[${name}]`, quantityUnits(amount), 'must be a valid resource quantity')]
+          : [],
+      ),
+    ),
+    ...collect(Object.keys(status.allocatedResources ?? {}), (name) =>
+      resourceErrors('status.allocatedResources', name),
+    ),
+    ...collect(Object.entries(status.allocatedResourceStatuses ?? {}), ([name, state]) => [
+      ...resourceErrors(statesField, name),
+      ...(resizeStates.includes(state) ? [] : [notSupported(statesField, name, resizeStates)]),
+    ]),
   ];
 }
 
@@ -114,27 +171,28 @@ export const persistentVolumeClaims = defineKind<PersistentVolumeClaim>({
     ageColumn,
     wide(text({ name: 'VolumeMode', description: 'Files or a device.' }, ({ spec }) => spec.volumeMode ?? '<unset>')),
   ],
-  defaults: (object) => ({
+  defaults: (object) => ({ ...object, spec: defaultClaimSpec(object.spec) }),
+  statusDefaults: (object) => ({
     ...object,
-    spec: withDefaults({ volumeMode: 'Filesystem' }, withBothSources(withKnownSources(object.spec))),
+    status: withDefaults({ phase: 'Pending' }, withRoundedLists(object.status ?? {}, 'capacity', 'allocatedResources')),
   }),
   validate: ({ spec }) => validateClaimSpec(spec, 'spec'),
-  validateUpdate: (object, old) => [...validateClaimSpec(object.spec, 'spec'), ...changeErrors(object, old)],
-  validateStatusUpdate: ({ status }) =>
-    (['capacity', 'allocatedResources'] as const).flatMap((list) =>
-      Object.entries(status?.[list] ?? {})
-        .filter(([, amount]) => isAbove('0', amount))
-        .map(([name, amount]) =>
-          invalid(`status.${list}[${name}]`, quantityUnits(amount), 'must be a valid resource quantity'),
-        ),
-    ),
-  strategy: { deleteAnswer: 'object', prepareForCreate: (object) => ({ ...object, status: { phase: 'Pending' } }) },
+  validateUpdate: (object, old) => [
+    ...validateClaimSpec(object.spec, 'spec'),
+    ...changeErrors(object, old),
+    ...classChangeErrors(object, old),
+  ],
+  validateStatusUpdate: validateStatus,
+  strategy: {
+    deleteAnswer: 'object',
+    prepareForCreate: (object) => ({ ...withSources(object), status: { phase: 'Pending' } }),
+    prepareForUpdate: withSources,
+  },
   warnings: (claim) => [
     ...warnedOf([
-      hasAnnotation(claim, 'volume.beta.kubernetes.io/storage-class'),
-      'metadata.annotations[volume.beta.kubernetes.io/storage-class]: deprecated since v1.8; use "storageClassName" attribute instead',
+      hasAnnotation(claim, classAnnotation),
+      `metadata.annotations[${classAnnotation}]: deprecated since v1.8; use "storageClassName" attribute instead`,
     ]),
-    ...fractionalByteWarnings('spec.resources.requests', claim.spec.resources?.requests),
-    ...fractionalByteWarnings('spec.resources.limits', claim.spec.resources?.limits),
+    ...claimSpecWarnings(claim.spec, 'spec'),
   ],
 });

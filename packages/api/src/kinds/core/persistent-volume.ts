@@ -1,78 +1,22 @@
 /** PersistentVolumes: storage that claims can have. */
-import { normalize } from 'node:path/posix';
+import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
-import type { PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec, SecretReference } from '../../object.ts';
+import type { PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { staysInside } from '../../validation/paths.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { each, formatted, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
+import { each } from '../../validation/checks.ts';
 import { fieldIsImmutable, immutable } from '../../validation/metadata.ts';
-import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
+import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { positiveAmountErrors } from '../../validation/resource-names.ts';
-import { accessModeErrors, accessModesText } from '../../volume/access-modes.ts';
-import {
-  driverNameErrors,
-  flexErrors,
-  hostPathErrors,
-  iscsiErrors,
-  needs,
-  nfsErrors,
-  sourceErrors,
-  type SourceChecks,
-} from '../../volume/sources.ts';
 import { nodeTermWarnings, warnedOf } from '../../validation/warnings.ts';
-
-/** A secret, and where it is. */
-function secretErrors(secret: SecretReference | undefined, path: string): readonly FieldError[] {
-  if (!secret) return [];
-  return [
-    ...formatted(`${path}.name`, secret.name, dnsSubdomainProblems),
-    ...formatted(`${path}.namespace`, secret.namespace, dnsLabelProblems),
-  ];
-}
-
-const secretsOfDriver = [
-  'controllerPublishSecretRef',
-  'controllerExpandSecretRef',
-  'nodePublishSecretRef',
-  'nodeExpandSecretRef',
-] as const;
-
-const sources: SourceChecks<PersistentVolumeSource> = {
-  hostPath: hostPathErrors,
-  gcePersistentDisk: needs('pdName'),
-  awsElasticBlockStore: needs('volumeID'),
-  glusterfs: needs('endpoints', 'path'),
-  flocker: needs(),
-  nfs: nfsErrors,
-  rbd: needs('monitors', 'image'),
-  quobyte: needs('registry', 'volume'),
-  cephfs: needs('monitors'),
-  iscsi: iscsiErrors,
-  cinder: needs('volumeID'),
-  fc: needs(),
-  flexVolume: flexErrors,
-  azureFile: needs('secretName', 'shareName'),
-  vsphereVolume: needs('volumePath'),
-  photonPersistentDisk: needs('pdID'),
-  portworxVolume: needs('volumeID'),
-  azureDisk: needs('diskName', 'diskURI'),
-  scaleIO: needs('gateway', 'system', 'volumeName'),
-  local: ({ path: directory }, path) => [
-    ...notEmpty(`${path}.path`, directory),
-    ...staysInside(`${path}.path`, directory),
-  ],
-  storageos: needs('volumeName'),
-  csi: (source, path) => [
-    ...driverNameErrors(`${path}.driver`, source.driver),
-    ...notEmpty(`${path}.volumeHandle`, source.volumeHandle),
-    ...secretsOfDriver.flatMap((name) => secretErrors(source[name], `${path}.${name}`)),
-  ],
-};
+import { accessModesText } from '../../volume/access-modes.ts';
+import { defaultSources } from '../../volume/defaults.ts';
+import { sourceWarnings } from '../../volume/sources.ts';
+import { iscsiInterfaceErrors } from '../../volume/vendor-sources.ts';
+import { validateVolumeSpec, volumeSources } from './persistent-volume-spec.ts';
 
 /** A volume's capacity must name its storage size, and no other resource. */
 function capacityErrors({ capacity }: PersistentVolumeSpec): readonly FieldError[] {
@@ -86,44 +30,29 @@ function capacityErrors({ capacity }: PersistentVolumeSpec): readonly FieldError
   ];
 }
 
-function affinityErrors({ nodeAffinity, local, hostPath }: PersistentVolumeSpec): readonly FieldError[] {
-  const field = 'spec.nodeAffinity';
-  const { required } = nodeAffinity ?? {};
-  const isLocal = local !== undefined && hostPath === undefined;
+function validateVolume({ metadata, spec }: PersistentVolume): readonly FieldError[] {
   return [
-    ...(nodeAffinity && !required ? [missing(`${field}.required`, 'must specify required node constraints')] : []),
-    ...nodeSelectorErrors(required, `${field}.required`),
-    ...(isLocal && !required ? [missing(field, 'Local volume requires node affinity')] : []),
+    ...capacityErrors(spec),
+    ...validateVolumeSpec(spec, 'spec'),
+    ...iscsiInterfaceErrors(metadata.name, spec.iscsi, 'spec'),
   ];
 }
 
-function validateVolume({ spec }: PersistentVolume): readonly FieldError[] {
-  const { persistentVolumeReclaimPolicy: policy, volumeAttributesClassName: attributes, hostPath, csi } = spec;
-  const isRoot = hostPath !== undefined && normalize(hostPath.path) === '/';
-  return [
-    ...(spec.accessModes?.length ? [] : [missing('spec.accessModes')]),
-    ...accessModeErrors(spec.accessModes, 'spec.accessModes'),
-    ...capacityErrors(spec),
-    ...knownValue('spec.persistentVolumeReclaimPolicy', policy, ['Delete', 'Recycle', 'Retain']),
-    ...affinityErrors(spec),
-    ...sourceErrors<PersistentVolumeSource>(spec, 'spec', sources),
-    ...(isRoot && policy === 'Recycle'
-      ? [forbidden('spec.persistentVolumeReclaimPolicy', "may not be 'recycle' for a hostPath mount of '/'")]
-      : []),
-    ...optionalFormatted('spec.storageClassName', spec.storageClassName, dnsSubdomainProblems),
-    ...knownValue('spec.volumeMode', spec.volumeMode, ['Block', 'Filesystem']),
-    ...(attributes === '' ? [missing('spec.volumeAttributesClassName', 'an empty string is disallowed')] : []),
-    ...optionalFormatted('spec.volumeAttributesClassName', attributes, dnsSubdomainProblems),
-    ...(attributes !== undefined && !csi
-      ? [missing('spec.csi', 'has to be specified when using volumeAttributesClassName')]
-      : []),
-  ];
+/** `lastPhaseTransitionTime` follows the phase, unless the writer sets it. */
+function withTransitionTime(
+  volume: PersistentVolume,
+  { status: old }: PersistentVolume,
+  now: string,
+): PersistentVolume {
+  const { phase, lastPhaseTransitionTime: time = old?.lastPhaseTransitionTime } = volume.status ?? {};
+  const isStale = phase !== old?.phase && time === old?.lastPhaseTransitionTime;
+  return { ...volume, status: { ...volume.status, lastPhaseTransitionTime: isStale ? now : time } };
 }
 
 /** A volume keeps its source. Only the secret that its driver needs to expand the volume may be added later. */
 function changeErrors({ spec }: PersistentVolume, { spec: old }: PersistentVolume): readonly FieldError[] {
   const sourceOf = (from: PersistentVolumeSpec): unknown =>
-    Object.keys(sources).map((name) => from[name as keyof PersistentVolumeSource]);
+    Object.keys(volumeSources).map((name) => from[name as keyof PersistentVolumeSource]);
   const mayGrow = spec.csi && old.csi && old.csi.controllerExpandSecretRef === undefined;
   const kept = mayGrow ? { ...spec, csi: { ...spec.csi, controllerExpandSecretRef: undefined } } : spec;
   const field = 'spec.persistentvolumesource';
@@ -177,8 +106,12 @@ export const persistentVolumes = defineKind<PersistentVolume>({
   ],
   defaults: (object) => ({
     ...object,
-    spec: withDefaults({ persistentVolumeReclaimPolicy: 'Retain', volumeMode: 'Filesystem' }, object.spec),
+    spec: withDefaults(
+      { persistentVolumeReclaimPolicy: 'Retain', volumeMode: 'Filesystem' },
+      defaultSources(withRoundedLists(object.spec, 'capacity')),
+    ),
   }),
+  statusDefaults: (object) => ({ ...object, status: withDefaults({ phase: 'Pending' }, object.status ?? {}) }),
   validate: validateVolume,
   validateUpdate: (object, old) => [...validateVolume(object), ...changeErrors(object, old)],
   strategy: {
@@ -187,12 +120,14 @@ export const persistentVolumes = defineKind<PersistentVolume>({
       ...object,
       status: { phase: 'Pending', lastPhaseTransitionTime: object.metadata.creationTimestamp },
     }),
+    prepareForStatusUpdate: withTransitionTime,
   },
   warnings: ({ spec }) => [
     ...warnedOf([
       spec.persistentVolumeReclaimPolicy === 'Recycle',
       'spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended approach is to use dynamic provisioning.',
     ]),
+    ...sourceWarnings(spec, 'spec'),
     ...each(
       spec.nodeAffinity?.required?.nodeSelectorTerms,
       'spec.nodeAffinity.required.nodeSelectorTerms',

@@ -29,7 +29,7 @@ export const podTemplates = defineKind<PodTemplate>({
       labelsText(template?.metadata?.labels),
     ),
   ],
-  defaults: (object) => (object.template ? { ...object, template: defaultPodTemplate(object.template) } : object),
+  defaults: (object) => ({ ...object, template: defaultPodTemplate(object.template ?? { spec: { containers: [] } }) }),
   validate: ({ template }) => (template ? validatePodTemplate(template, 'template') : []),
   warnings: workloadWarnings('template', ({ template }) => template, { namesPods: false }),
   raisesGeneration: changed('template'),

@@ -1,12 +1,12 @@
 /** Pods: the containers that run together on one node. */
 import type { Pod, PodStatus } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
-import { defaultPodOnly, defaultPodSpec } from '../../pod/pod-defaults.ts';
+import { defaultPodOnly, defaultPodSpec, defaultPodStatus } from '../../pod/pod-defaults.ts';
 import { isFinished } from '../../pod/lifecycle.ts';
 import { podColumns } from '../../pod/pod-columns.ts';
 import { qosClassOf } from '../../pod/qos.ts';
 import { withSelectedLabels } from '../../pod/label-keys.ts';
-import { validatePodAnnotations, validatePodSpec } from '../../pod/validate-pod-spec.ts';
+import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
 import { validatePodStatusUpdate } from '../../pod/validate-pod-status.ts';
 import { validatePodUpdate } from '../../pod/validate-pod-update.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
@@ -17,7 +17,8 @@ import { ephemeralContainersPart } from './ephemeral-containers-part.ts';
 import { resizePart } from './resize-part.ts';
 import type { Part, Subresource } from '../../resource.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { fixedAnnotationErrors } from '../../pod/annotations.ts';
+import { fixedAnnotationErrors, validatePodAnnotations } from '../../pod/annotations.ts';
+import { profileMismatchErrors, withAppArmorFields } from '../../pod/profile-annotations.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { hostNameWarnings } from '../../validation/warnings.ts';
 import { podWarnings } from '../../pod/warnings.ts';
@@ -47,16 +48,28 @@ function firstStatus({ metadata, spec }: Pod): PodStatus {
   };
 }
 
+/** A writer that does not know the QoS class or the observed generations leaves them as they were. */
+function withUnreported(status: PodStatus, old: PodStatus): PodStatus {
+  const { qosClass = old.qosClass, observedGeneration = old.observedGeneration } = status;
+  const observed = new Map(old.conditions?.map((condition) => [condition.type, condition.observedGeneration]));
+  const conditions = status.conditions?.map((condition) => {
+    const before = condition.observedGeneration ? undefined : observed.get(condition.type);
+    return before ? { ...condition, observedGeneration: before } : condition;
+  });
+  return { ...status, qosClass, ...(observedGeneration && { observedGeneration }), ...(conditions && { conditions }) };
+}
+
 function validatePod({ metadata, spec }: Pod): readonly FieldError[] {
   return [
-    ...validatePodAnnotations(metadata.annotations, 'metadata.annotations'),
+    ...validatePodAnnotations({ metadata, spec }, 'metadata.annotations'),
     ...validatePodSpec(spec, 'spec', metadata),
   ];
 }
 
 /** These rules are for new pods only: ephemeral containers and a node may be added later. */
-function validateNewPod({ spec }: Pod): readonly FieldError[] {
+function validateNewPod({ metadata, spec }: Pod): readonly FieldError[] {
   return [
+    ...profileMismatchErrors({ metadata, spec }, 'spec'),
     ...(spec.ephemeralContainers?.length ? [forbidden('spec.ephemeralContainers', 'cannot be set on create')] : []),
     ...(spec.nodeName && spec.schedulingGates?.length
       ? [forbidden('spec.nodeName', 'cannot be set until all schedulingGates have been cleared')]
@@ -118,6 +131,7 @@ export const pods = defineKind<Pod>({
   },
   columns: podColumns,
   defaults: (object) => ({ ...object, spec: defaultPodOnly(defaultPodSpec(object.spec)) }),
+  statusDefaults: defaultPodStatus,
   validate: (object) => [...validatePod(object), ...validateNewPod(object)],
   validateUpdate: (object, old) => [
     ...validatePod(object),
@@ -125,18 +139,19 @@ export const pods = defineKind<Pod>({
     ...validatePodUpdate(object, old),
   ],
   validateStatusUpdate: (object, old) => [
+    ...validatePodAnnotations(object, 'metadata.annotations'),
     ...fixedAnnotationErrors(object, old),
     ...validatePodStatusUpdate(object, old),
   ],
   raisesGeneration: changed('spec'),
   strategy: {
     deleteAnswer: 'object',
-    prepareForCreate: (object) => ({ ...withSelectedLabels(object), status: firstStatus(object) }),
+    prepareForCreate: (object) => ({ ...withAppArmorFields(withSelectedLabels(object)), status: firstStatus(object) }),
     // A status write, such as a kubelet's, cannot change owner references.
     prepareForStatusUpdate: (object, { metadata, status }) => ({
       ...object,
       metadata: { ...object.metadata, ownerReferences: metadata.ownerReferences },
-      status: { ...object.status, qosClass: object.status?.qosClass || status?.qosClass },
+      status: withUnreported(object.status ?? {}, status ?? {}),
     }),
     gracePeriodSeconds,
   },

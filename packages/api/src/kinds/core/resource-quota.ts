@@ -1,7 +1,8 @@
 /** ResourceQuotas: how much a namespace may hold. */
+import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, invalid, missing } from '../../field-error.ts';
+import { type FieldError, collect, invalid, missing } from '../../field-error.ts';
 import type {
   ResourceList,
   ResourceQuota,
@@ -36,7 +37,7 @@ const opposites = [
 const withoutValue = ['BestEffort', 'NotBestEffort', 'Terminating', 'NotTerminating', 'CrossNamespacePodAffinity'];
 
 function amountsErrors(amounts: ResourceList | undefined, path: string): readonly FieldError[] {
-  return Object.entries(amounts ?? {}).flatMap(([name, amount]) => {
+  return collect(Object.entries(amounts ?? {}), ([name, amount]) => {
     const at = `${path}[${name}]`;
     const isKnown = name.includes('/') || isQuotaResource(name);
     return [
@@ -158,6 +159,8 @@ export const resourceQuotas = defineKind<ResourceQuota>({
     text({ name: 'Limit', description: 'Used, of what limits may add up to.' }, (quota) => usageText(quota, isLimit)),
     ageColumn,
   ],
+  defaults: (object) => ({ ...object, spec: withRoundedLists(object.spec, 'hard') }),
+  statusDefaults: (object) => ({ ...object, status: withRoundedLists(object.status ?? {}, 'hard', 'used') }),
   validate: validateQuota,
   validateUpdate: (object, old) => [...validateQuota(object), ...scopesChange(object, old)],
   validateStatusUpdate: ({ status }) => [

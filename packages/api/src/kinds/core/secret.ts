@@ -3,7 +3,7 @@ import type { Secret, StringMap } from '../../object.ts';
 import { parseJson } from '../../schema/parse-json.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
-import { invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
+import { collect, invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
 import { notEmpty } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { dataMaxBytes, immutableDataErrors } from './config-map.ts';
@@ -73,7 +73,7 @@ function validateSecret(secret: Secret): readonly FieldError[] {
   const { data = {} } = secret;
   const bytes = Object.values(data).reduce((sum, value) => sum + Buffer.byteLength(value, 'base64'), 0);
   return [
-    ...Object.keys(data).flatMap((key) => invalidAll(`data[${key}]`, key, configKeyProblems(key))),
+    ...collect(Object.keys(data), (key) => invalidAll(`data[${key}]`, key, configKeyProblems(key))),
     ...(bytes > dataMaxBytes ? [tooLong('data', dataMaxBytes)] : []),
     ...typeErrors(secret),
   ];

@@ -4,6 +4,15 @@ import { tokenRequestModel } from '../../request-bodies.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
+
+const enforceAnnotation = 'kubernetes.io/enforce-mountable-secrets';
+
+/** An account's secrets are in its own namespace, so a reference keeps only the name. */
+function withSecretNames(account: ServiceAccount): ServiceAccount {
+  const { secrets } = account;
+  return secrets ? { ...account, secrets: secrets.map(({ name }) => (name ? { name } : {})) } : account;
+}
 
 export const serviceAccounts = defineKind<ServiceAccount>({
   group: '',
@@ -22,5 +31,10 @@ export const serviceAccounts = defineKind<ServiceAccount>({
       model: tokenRequestModel,
     },
   ],
-  strategy: { deleteAnswer: 'object' },
+  strategy: { deleteAnswer: 'object', prepareForCreate: withSecretNames, prepareForUpdate: withSecretNames },
+  warnings: (account, old) =>
+    warnedOf([
+      hasAnnotation(account, enforceAnnotation) && !(old && hasAnnotation(old, enforceAnnotation)),
+      `metadata.annotations[${enforceAnnotation}]: deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets`,
+    ]),
 });

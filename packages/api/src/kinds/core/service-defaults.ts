@@ -31,12 +31,15 @@ function defaultPort(port: ServicePort): ServicePort {
   return { ...withDefaults({ protocol: 'TCP' }, port), targetPort: target };
 }
 
-/** Both forms of the cluster address say the same. */
-export function withSameAddresses(service: Service): Service {
-  const { clusterIP, clusterIPs } = service.spec;
-  if (clusterIP && !clusterIPs?.length) return { ...service, spec: { ...service.spec, clusterIPs: [clusterIP] } };
-  const [first] = clusterIPs ?? [];
-  return clusterIP || !first ? service : { ...service, spec: { ...service.spec, clusterIP: first } };
+/** A client may name the cluster address in `clusterIP` alone, but not in `clusterIPs` alone. */
+export function withClusterIps(spec: ServiceSpec): ServiceSpec {
+  return spec.clusterIP && !spec.clusterIPs?.length ? { ...spec, clusterIPs: [spec.clusterIP] } : spec;
+}
+
+/** An ExternalName has no traffic policy. Kubernetes accepts a valid one, and hides it from readers. */
+export function withoutUnusedPolicy(spec: ServiceSpec): ServiceSpec {
+  const { internalTrafficPolicy: policy, ...rest } = spec;
+  return spec.type === 'ExternalName' && (policy === 'Cluster' || policy === 'Local') ? rest : spec;
 }
 
 function affinity({ sessionAffinity, sessionAffinityConfig }: ServiceSpec): Pick<ServiceSpec, 'sessionAffinityConfig'> {
@@ -68,32 +71,38 @@ export function defaultService(object: Service): Service {
   };
 }
 
-/** An update that names no node port keeps the one that the port (by name, else by number) had. */
-function keptNodePorts(
-  ports: readonly ServicePort[] | undefined,
-  old: readonly ServicePort[] | undefined,
-): readonly ServicePort[] | undefined {
-  const identityOf = ({ name = '', port, protocol }: ServicePort): string => JSON.stringify([name, port, protocol]);
-  const before = new Map(old?.map((port) => [identityOf(port), port.nodePort]));
+/** A port without a node port keeps the one that the port of its name had, unless another port now asks for that. */
+function keptNodePorts({ ports }: ServiceSpec, old: ServiceSpec): readonly ServicePort[] | undefined {
+  const before = new Map(old.ports?.map(({ name = '', nodePort }) => [name, nodePort]));
+  const asked = new Set(ports?.map(({ nodePort }) => nodePort));
   return ports?.map((port) => {
-    const nodePort = port.nodePort ? undefined : before.get(identityOf(port));
-    return nodePort ? { ...port, nodePort } : port;
+    const nodePort = port.nodePort ? undefined : before.get(port.name ?? '');
+    return nodePort && !asked.has(nodePort) ? { ...port, nodePort } : port;
   });
+}
+
+function allocatesNodePorts(spec: ServiceSpec): boolean {
+  return spec.type === 'NodePort' || (isLoadBalancer(spec) && spec.allocateLoadBalancerNodePorts !== false);
 }
 
 /** A client that sends a service again need not repeat the values that the server allocated. */
 function withAllocated(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
   if (spec.type === 'ExternalName' || old.type === 'ExternalName') return spec;
-  const { clusterIP, clusterIPs } = old;
-  // An old client knows the first address alone.
-  const keepsAddress = (spec.clusterIPs ?? []).length === 0 && (!spec.clusterIP || spec.clusterIP === clusterIP);
   return {
     ...spec,
-    ...(keepsAddress && { clusterIP, clusterIPs }),
-    ...(hasNodePorts(spec) && hasNodePorts(old) && { ports: keptNodePorts(spec.ports, old.ports) }),
+    clusterIP: spec.clusterIP || old.clusterIP,
+    clusterIPs: spec.clusterIPs?.length ? spec.clusterIPs : old.clusterIPs,
+    ...(allocatesNodePorts(spec) && allocatesNodePorts(old) && { ports: keptNodePorts(spec, old) }),
     ...(hasHealthCheck(spec) &&
       hasHealthCheck(old) && { healthCheckNodePort: spec.healthCheckNodePort || old.healthCheckNodePort }),
   };
+}
+
+/** A client that changes only `clusterIP` does not know `clusterIPs`, which follows. */
+function withChangedAddress(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
+  const { clusterIP, clusterIPs } = spec;
+  if (clusterIP === old.clusterIP || !deepEqual(clusterIPs, old.clusterIPs)) return spec;
+  return { ...spec, clusterIPs: clusterIP ? [clusterIP] : undefined };
 }
 
 /** Fields that only some services have. */
@@ -120,15 +129,15 @@ function withoutOutgrown(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
 }
 
 export function prepareServiceUpdate(object: Service, { spec: old }: Service): Service {
-  const allocated = withSameAddresses({ ...object, spec: withAllocated(object.spec, old) });
-  const spec = withoutOutgrown(allocated.spec, old);
+  const allocated = withClusterIps(withChangedAddress(withAllocated(object.spec, old), old));
+  const spec = withoutUnusedPolicy(withoutOutgrown(allocated, old));
   return { ...object, spec, ...(!isLoadBalancer(spec) && { status: { ...object.status, loadBalancer: {} } }) };
 }
 
 /** Sets the default `ipMode` of a load balancer's addresses. */
 export function defaultServiceStatus({ status, ...object }: Service): Service {
   const ingress = status?.loadBalancer?.ingress;
-  if (!ingress || !isLoadBalancer(object.spec)) return { ...object, status };
+  if (!ingress || !isLoadBalancer(object.spec)) return { ...object, ...(status && { status }) };
   const withModes = ingress.map((point) => (point.ip ? withDefaults({ ipMode: 'VIP' }, point) : point));
   return { ...object, status: { ...status, loadBalancer: { ...status.loadBalancer, ingress: withModes } } };
 }

@@ -1,13 +1,14 @@
 /** Validation of services. Which IP families a cluster has, only its API servers know: they judge that when they allocate addresses. */
 import type { Service, ServicePort, ServiceSpec } from '../../object.ts';
 import { isIP } from 'node:net';
-import { duplicate, forbidden, invalid, missing, notSupported, type FieldError } from '../../field-error.ts';
+import { collect, duplicate, forbidden, invalid, missing, notSupported, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { endpointIpErrors, ipErrors, isDualStack, rangeErrors } from '../../validation/addresses.ts';
 import {
   each,
   formatted,
+  givenFormatted,
   knownValue,
   oneOf,
   optionalFormatted,
@@ -41,7 +42,7 @@ function validatePort(servicePort: ServicePort, path: string, needsName: boolean
     ...invalidAll(`${path}.port`, port, portNumberProblems(port)),
     ...oneOf(`${path}.protocol`, protocol, protocols),
     ...(targetPort === undefined ? [] : portReference(`${path}.targetPort`, targetPort)),
-    ...optionalFormatted(`${path}.appProtocol`, appProtocol, qualifiedNameProblems),
+    ...givenFormatted(`${path}.appProtocol`, appProtocol, qualifiedNameProblems),
   ];
 }
 
@@ -135,7 +136,28 @@ function validateBalancer(spec: ServiceSpec): readonly FieldError[] {
     ...each(ranges, path, (range, at) => rangeErrors(at, range.trim())),
     ...misplaced('spec.allocateLoadBalancerNodePorts', allocateLoadBalancerNodePorts !== undefined),
     ...misplaced('spec.loadBalancerClass', loadBalancerClass !== undefined),
-    ...(isBalancer ? optionalFormatted('spec.loadBalancerClass', loadBalancerClass, qualifiedNameProblems) : []),
+    ...(isBalancer ? givenFormatted('spec.loadBalancerClass', loadBalancerClass, qualifiedNameProblems) : []),
+  ];
+}
+
+const rangesAnnotation = 'service.beta.kubernetes.io/load-balancer-source-ranges';
+const hintsAnnotation = 'service.kubernetes.io/topology-aware-hints';
+const modeAnnotation = 'service.kubernetes.io/topology-mode';
+
+/** Annotations that predate fields or other annotations. */
+function validateAnnotations({ metadata, spec }: Service): readonly FieldError[] {
+  const { [rangesAnnotation]: ranges, [hintsAnnotation]: hints, [modeAnnotation]: mode } = metadata.annotations ?? {};
+  const field = `metadata.annotations[${rangesAnnotation}]`;
+  const rangesCount = ranges !== undefined && !spec.loadBalancerSourceRanges;
+  const mismatch = `must match annotations[${hintsAnnotation}] when both are specified`;
+  return [
+    ...(hints !== undefined && mode !== undefined && hints !== mode
+      ? [invalid(`metadata.annotations[${modeAnnotation}]`, mode, mismatch)]
+      : []),
+    ...(rangesCount && !isLoadBalancer(spec) ? [forbidden(field, onlyBalanced)] : []),
+    ...(rangesCount && ranges.trim() !== ''
+      ? collect(ranges.split(','), (range) => rangeErrors(field, range.trim()))
+      : []),
   ];
 }
 
@@ -156,6 +178,9 @@ function validateTraffic(spec: ServiceSpec): readonly FieldError[] {
           ),
         ]
       : []),
+    ...(healthCheckNodePort !== 0 && hasHealthCheck(spec)
+      ? portReference('spec.healthCheckNodePort', healthCheckNodePort)
+      : []),
     ...knownValue('spec.internalTrafficPolicy', internalTrafficPolicy, policies),
     ...(trafficDistribution === undefined || distributions.includes(trafficDistribution)
       ? []
@@ -163,7 +188,8 @@ function validateTraffic(spec: ServiceSpec): readonly FieldError[] {
   ];
 }
 
-export function validateService({ spec }: Service): readonly FieldError[] {
+export function validateService(service: Service): readonly FieldError[] {
+  const { spec } = service;
   const { ports = [], type, externalIPs } = spec;
   const hasName = type === 'ExternalName';
   return [
@@ -179,6 +205,7 @@ export function validateService({ spec }: Service): readonly FieldError[] {
     }),
     ...oneOf('spec.type', type, types),
     ...validateBalancer(spec),
+    ...validateAnnotations(service),
     ...validateTraffic(spec),
   ];
 }
@@ -195,7 +222,7 @@ export function validateServiceUpdate(object: Service, { spec: old }: Service): 
       invalid(`spec.clusterIPs[${index}]`, clusterIPs, 'may not change once set'),
     ),
     // Kubernetes names the first family, whichever family changed.
-    ...(changedAt(ipFamilies, old.ipFamilies).length > 0
+    ...(!(isHeadless(spec) && isHeadless(old)) && changedAt(ipFamilies, old.ipFamilies).length > 0
       ? [invalid('spec.ipFamilies[0]', ipFamilies, 'may not change once set')]
       : []),
     ...(isLoadBalancer(spec) && isLoadBalancer(old) && !deepEqual(loadBalancerClass, old.loadBalancerClass)

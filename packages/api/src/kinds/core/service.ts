@@ -3,10 +3,18 @@ import type { Service, ServicePort } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { ageColumn, joined, labelsText, nameColumn, none, text, wide } from '../../columns.ts';
 import type { Column } from '../../kind.ts';
-import { defaultService, defaultServiceStatus, prepareServiceUpdate, withSameAddresses } from './service-defaults.ts';
+import {
+  defaultService,
+  defaultServiceStatus,
+  prepareServiceUpdate,
+  withClusterIps,
+  withoutUnusedPolicy,
+} from './service-defaults.ts';
 import { validateService, validateServiceStatus, validateServiceUpdate } from './service-validation.ts';
 import { proxySubresource } from './connections.ts';
 import { defineKind } from '../../registration/define-kind.ts';
+import { ipWarnings, rangeWarnings } from '../../validation/addresses.ts';
+import { each } from '../../validation/checks.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
 import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
 
@@ -64,6 +72,14 @@ function serviceWarnings(service: Service): readonly string[] {
   );
 }
 
+function addressWarnings({ spec }: Service): readonly string[] {
+  return [
+    ...each(spec.externalIPs, 'spec.externalIPs', (ip, at) => ipWarnings(at, ip)),
+    ...ipWarnings('spec.loadBalancerIP', spec.loadBalancerIP),
+    ...each(spec.loadBalancerSourceRanges, 'spec.loadBalancerSourceRanges', (cidr, at) => rangeWarnings(at, cidr)),
+  ];
+}
+
 export const services = defineKind<Service>({
   group: '',
   version: 'v1',
@@ -82,15 +98,19 @@ export const services = defineKind<Service>({
   columns,
   subresources: [proxySubresource('ServiceProxyOptions')],
   defaults: defaultService,
+  statusDefaults: defaultServiceStatus,
   validate: validateService,
   validateUpdate: validateServiceUpdate,
   validateStatusUpdate: validateServiceStatus,
   strategy: {
     deleteAnswer: 'object',
     allowCreateOnUpdate: true,
-    prepareForCreate: (object) => ({ ...withSameAddresses(object), status: { loadBalancer: {} } }),
+    prepareForCreate: (object) => ({
+      ...object,
+      spec: withoutUnusedPolicy(withClusterIps(object.spec)),
+      status: { loadBalancer: {} },
+    }),
     prepareForUpdate: prepareServiceUpdate,
-    prepareForStatusUpdate: defaultServiceStatus,
   },
-  warnings: serviceWarnings,
+  warnings: (service) => [...serviceWarnings(service), ...addressWarnings(service)],
 });

@@ -19,6 +19,7 @@ import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { amountErrors } from '../../validation/resource-names.ts';
 import { driverNameErrors } from '../../volume/sources.ts';
+import { validateInlineVolumeSpec } from '../core/persistent-volume-spec.ts';
 import { driverErrors, requiredParameterErrors } from './drivers.ts';
 
 const shared = { group: 'storage.k8s.io', version: 'v1', nameRule: dnsSubdomainProblems } as const;
@@ -181,6 +182,9 @@ function validateAttachment({ spec }: VolumeAttachment): readonly FieldError[] {
     ...driverNameErrors('spec.attacher', spec.attacher),
     ...(volume === undefined && !inlineVolumeSpec ? [missing(path, onlyOne)] : []),
     ...(volume !== undefined && inlineVolumeSpec ? [forbidden(path, onlyOne)] : []),
+    ...(inlineVolumeSpec && volume === undefined
+      ? validateInlineVolumeSpec(inlineVolumeSpec, `${path}.inlineVolumeSpec`)
+      : []),
     ...(volume === '' ? [missing(`${path}.persistentVolumeName`, 'must specify non empty persistentVolumeName')] : []),
     ...invalidAll('spec.nodeName', spec.nodeName, dnsSubdomainProblems(spec.nodeName)),
     ...(volume === undefined ? [] : invalidAll(`${path}.persistentVolumeName`, volume, dnsSubdomainProblems(volume))),

@@ -1,0 +1,110 @@
+/** The deprecated annotations that name seccomp and AppArmor profiles. They must agree with the fields that replaced them. */
+import { type FieldError, collect, forbidden, invalid, quoted } from '../field-error.ts';
+import type { AppArmorProfile, Container, Pod, PodTemplateSpec } from '../object.ts';
+import { deepEqual } from '../object-rules.ts';
+import { relativePathErrors } from '../validation/paths.ts';
+import { allContainers } from './context.ts';
+
+export const appArmorPrefix = 'container.apparmor.security.beta.kubernetes.io/';
+const seccompPrefix = 'container.seccomp.security.alpha.kubernetes.io/';
+const seccompOfPod = 'seccomp.security.alpha.kubernetes.io/pod';
+const localPrefix = 'localhost/';
+
+/** Both kinds of profile have this shape. */
+type Profile = AppArmorProfile;
+
+/** The field that says the same as an AppArmor annotation; undefined if there is none. */
+function appArmorProfileOf(text: string): Profile | undefined {
+  if (text === 'unconfined') return { type: 'Unconfined' };
+  if (text === 'runtime/default') return { type: 'RuntimeDefault' };
+  if (!text.startsWith(localPrefix)) return undefined;
+  return { type: 'Localhost', localhostProfile: text.slice(localPrefix.length) };
+}
+
+function seccompProfileOf(text: string): Profile | undefined {
+  return appArmorProfileOf(text === 'docker/default' ? 'runtime/default' : text);
+}
+
+/** @param path of the annotations. */
+export function profileAnnotationErrors({ metadata, spec }: PodTemplateSpec, path: string): readonly FieldError[] {
+  const names = new Set(allContainers(spec, '').map(([{ name }]) => name));
+  return collect(Object.entries(metadata?.annotations ?? {}), ([key, text]) => {
+    if (key === seccompOfPod || key.startsWith(seccompPrefix)) {
+      const profile = seccompProfileOf(text);
+      if (!profile) return [invalid(`${path}.${key}`, text, 'must be a valid seccomp profile')];
+      return relativePathErrors(`${path}.${key}`, profile.localhostProfile ?? '');
+    }
+    if (!key.startsWith(appArmorPrefix)) return [];
+    const [field, name] = [`${path}[${key}]`, key.slice(appArmorPrefix.length)];
+    const isWellFormed = text === '' || appArmorProfileOf(text) !== undefined;
+    return [
+      ...(names.has(name) ? [] : [invalid(field, name, 'container not found')]),
+      ...(isWellFormed ? [] : [invalid(field, text, `invalid AppArmor profile name: ${quoted(text)}`)]),
+    ];
+  });
+}
+
+/** Errors of fields that contradict an annotation. @param path of the spec. */
+export function profileMismatchErrors({ metadata, spec }: PodTemplateSpec, path: string): readonly FieldError[] {
+  const { annotations } = metadata ?? {};
+  if (!annotations) return [];
+  const mismatch = (key: string, profile: Profile | undefined, holderPath: string): readonly FieldError[] => {
+    const text = annotations[key];
+    if (text === undefined || !profile) return [];
+    const [what, field, named] = key.startsWith(appArmorPrefix)
+      ? ['apparmor', 'appArmorProfile', appArmorProfileOf(text)]
+      : ['seccomp', 'seccompProfile', seccompProfileOf(text)];
+    const at = `${holderPath}.securityContext.${field}`;
+    const mustMatch = 'in annotation and field must match';
+    if (named?.type !== profile.type) return [forbidden(`${at}.type`, `${what} type ${mustMatch}`)];
+    if (named.localhostProfile === profile.localhostProfile) return [];
+    return [forbidden(`${at}.localhostProfile`, `${what} profile ${mustMatch}`)];
+  };
+  const { seccompProfile, appArmorProfile } = spec.securityContext ?? {};
+  return [
+    ...mismatch(seccompOfPod, seccompProfile, path),
+    ...collect(allContainers(spec, path), ([{ name, securityContext: own }, at]) => [
+      ...mismatch(seccompPrefix + name, own?.seccompProfile, at),
+      ...mismatch(appArmorPrefix + name, own?.appArmorProfile ?? appArmorProfile, at),
+    ]),
+  ];
+}
+
+/** Gives each container of a new pod the AppArmor profile that its annotation names: kubelets read only the field. */
+export function withAppArmorFields(pod: Pod): Pod {
+  const { metadata, spec } = pod;
+  const { annotations } = metadata;
+  if (!annotations || spec.os?.name === 'windows') return pod;
+  const withField = (container: Container): Container => {
+    const { name, securityContext } = container;
+    const profile = appArmorProfileOf(annotations[appArmorPrefix + name] ?? '');
+    if (!profile || securityContext?.appArmorProfile) return container;
+    const { localhostProfile: local } = profile;
+    const isMalformed = local !== undefined && (local === '' || local.trim() !== local);
+    if (isMalformed || deepEqual(profile, spec.securityContext?.appArmorProfile)) return container;
+    return { ...container, securityContext: { ...securityContext, appArmorProfile: profile } };
+  };
+  const initContainers = spec.initContainers?.map(withField);
+  return {
+    ...pod,
+    spec: { ...spec, containers: spec.containers.map(withField), ...(initContainers && { initContainers }) },
+  };
+}
+
+/** @param path of the annotations. */
+export function profileAnnotationWarnings({ metadata, spec }: PodTemplateSpec, path: string): readonly string[] {
+  const { annotations } = metadata ?? {};
+  if (!annotations) return [];
+  const warned = (key: string, isReplaced: boolean, advice: string): readonly string[] =>
+    isReplaced || annotations[key] === undefined ? [] : [`${path}[${key}]: ${advice}`];
+  const useSeccomp = 'non-functional in v1.27+; use the "seccompProfile" field instead';
+  const useAppArmor = 'deprecated since v1.30; use the "appArmorProfile" field instead';
+  const { seccompProfile, appArmorProfile } = spec.securityContext ?? {};
+  return [
+    ...warned(seccompOfPod, seccompProfile !== undefined, useSeccomp),
+    ...allContainers(spec, '').flatMap(([{ name, securityContext: own }]) => [
+      ...warned(seccompPrefix + name, own?.seccompProfile !== undefined, useSeccomp),
+      ...warned(appArmorPrefix + name, (own?.appArmorProfile ?? appArmorProfile) !== undefined, useAppArmor),
+    ]),
+  ];
+}

@@ -1,0 +1,162 @@
+/**
+ * Checks of the sources for particular storage systems, which predate CSI. Flotilla's kubelet mounts none of them; Kubernetes' kubelet
+ * mounts some, and hands others to CSI drivers.
+ */
+import { type FieldError, collect, invalid, missing, notSupported } from '../field-error.ts';
+import type { SecretReference, VolumeSource } from '../object.ts';
+import { formatted, givenFormatted, knownValue, notEmpty, optionalFormatted, within } from '../validation/checks.ts';
+import { dnsLabelProblems } from '../validation/names.ts';
+import { needs } from './sources.ts';
+
+type Source<Name extends keyof VolumeSource> = NonNullable<VolumeSource[Name]>;
+
+const luns = { min: 0, max: 255 };
+const partitions = { min: 1, max: 255 };
+
+/** A pod's secret is in its own namespace; that of a PersistentVolume must name one. */
+function secretErrors(secret: SecretReference | undefined, at: string, hasNamespace: boolean): readonly FieldError[] {
+  if (!secret) return [];
+  return [
+    ...notEmpty(`${at}.secretRef.name`, secret.name),
+    ...(hasNamespace ? notEmpty(`${at}.secretRef.namespace`, secret.namespace) : []),
+  ];
+}
+
+const iscsiName = /^(?:iqn\.\d{4}-\d{2}\.[-.a-zA-Z\d]+:[^,;*&$|\s]+|eui.[a-zA-Z\d]{16}|naa.[a-zA-Z\d]{32})$/u;
+
+function iscsiNameProblems(name: string): readonly string[] {
+  if (!/^(?:iqn|eui|naa)/u.test(name)) return ['must be valid format starting with iqn, eui, or naa'];
+  return iscsiName.test(name) ? [] : ['must be valid format'];
+}
+
+function iscsiErrors(source: Source<'iscsi'>, at: string): readonly FieldError[] {
+  const { targetPortal, iqn, lun, secretRef, initiatorName: initiator } = source;
+  const needsSecret = source.chapAuthDiscovery === true || source.chapAuthSession === true;
+  return [
+    ...notEmpty(`${at}.targetPortal`, targetPortal),
+    ...formatted(`${at}.iqn`, iqn, iscsiNameProblems),
+    ...within(`${at}.lun`, lun, luns),
+    ...(needsSecret && !secretRef ? [missing(`${at}.secretRef`)] : []),
+    ...givenFormatted(`${at}.initiatorname`, initiator, iscsiNameProblems),
+  ];
+}
+
+/** With an initiator of its own, a volume gets an iSCSI interface that is named after it and its portal. */
+export function iscsiInterfaceErrors(
+  name: string,
+  iscsi: Source<'iscsi'> | undefined,
+  at: string,
+): readonly FieldError[] {
+  if (iscsi?.initiatorName === undefined || `${name}:${iscsi.targetPortal}`.length <= 64) return [];
+  const detail =
+    'Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if iscsi.initiatorName is specified.';
+  return [invalid(`${at}.name`, name, detail)];
+}
+
+function fibreChannelErrors({ targetWWNs, wwids, lun }: Source<'fc'>, at: string): readonly FieldError[] {
+  const field = `${at}.targetWWNs`;
+  if (!targetWWNs) return wwids ? [] : [missing(field, 'must specify either targetWWNs or wwids, but not both')];
+  return [
+    ...(wwids ? [invalid(field, targetWWNs, 'targetWWNs and wwids can not be specified simultaneously')] : []),
+    ...(lun === undefined ? [missing(`${at}.lun`, 'lun is required if targetWWNs is specified')] : []),
+    ...within(`${at}.lun`, lun, luns),
+  ];
+}
+
+function flockerErrors({ datasetName: name, datasetUUID: uuid }: Source<'flocker'>, at: string): readonly FieldError[] {
+  if (!name && !uuid) return [missing(at, 'one of datasetName and datasetUUID is required')];
+  return [
+    ...(name && uuid
+      ? [invalid(at, 'resource', 'datasetName and datasetUUID can not be specified simultaneously')]
+      : []),
+    ...(name?.includes('/') ? [invalid(`${at}.datasetName`, name, "must not contain '/'")] : []),
+  ];
+}
+
+function quobyteErrors({ registry, tenant = '', volume }: Source<'quobyte'>, at: string): readonly FieldError[] {
+  const pairs = 'must be a host:port pair or multiple pairs separated by commas';
+  const arePairs = registry.split(',').every((pair) => /^(?:\[[^[\]]*\]|[^:[\]]*):[^:[\]]*$/u.test(pair));
+  return [
+    ...notEmpty(`${at}.registry`, registry, pairs),
+    ...(registry === '' || arePairs ? [] : [invalid(`${at}.registry`, registry, pairs)]),
+    ...(tenant.length > 64
+      ? [missing(`${at}.tenant`, 'must be a UUID and may not exceed a length of 64 characters')]
+      : []),
+    ...notEmpty(`${at}.volume`, volume),
+  ];
+}
+
+function flexErrors({ driver, options = {} }: Source<'flexVolume'>, at: string): readonly FieldError[] {
+  return [
+    ...notEmpty(`${at}.driver`, driver),
+    ...collect(Object.keys(options), (key) =>
+      /(?:^|\.)(?:kubernetes|k8s)\.io$/iu.test(key.split('/')[0] ?? '')
+        ? [invalid(`${at}.options[${key}]`, key, 'kubernetes.io and k8s.io namespaces are reserved')]
+        : [],
+    ),
+  ];
+}
+
+const managedDiskUri =
+  '/subscriptions/{sub-id}/resourcegroups/{group-name}/providers/microsoft.compute/disks/{disk-id}';
+const blobDiskUri = 'https://{account-name}.blob.core.windows.net/{container-name}/{disk-name}.vhd';
+
+function azureDiskErrors(source: Source<'azureDisk'>, at: string): readonly FieldError[] {
+  const { diskName, diskURI: uri, cachingMode, kind } = source;
+  const [start, form] = kind === 'Managed' ? ['/subscriptions/', managedDiskUri] : ['https://', blobDiskUri];
+  return [
+    ...notEmpty(`${at}.diskName`, diskName),
+    ...notEmpty(`${at}.diskURI`, uri),
+    ...knownValue(`${at}.cachingMode`, cachingMode, ['None', 'ReadOnly', 'ReadWrite']),
+    ...knownValue(`${at}.kind`, kind, ['Dedicated', 'Managed', 'Shared']),
+    ...(uri.startsWith(start) ? [] : [notSupported(`${at}.diskURI`, uri, [form])]),
+  ];
+}
+
+/** The checks by source. Those of PersistentVolumes differ where a source refers to something in a namespace. */
+export function vendorChecks({ isPersistent }: { readonly isPersistent: boolean }) {
+  return {
+    gcePersistentDisk: ({ pdName, partition }: Source<'gcePersistentDisk'>, at: string) => [
+      ...notEmpty(`${at}.pdName`, pdName),
+      ...within(`${at}.partition`, partition, partitions),
+    ],
+    awsElasticBlockStore: ({ volumeID, partition }: Source<'awsElasticBlockStore'>, at: string) => [
+      ...notEmpty(`${at}.volumeID`, volumeID),
+      ...within(`${at}.partition`, partition, partitions),
+    ],
+    iscsi: (source: Source<'iscsi'>, at: string) => [
+      ...iscsiErrors(source, at),
+      ...(isPersistent ? secretErrors(source.secretRef, at, false) : []),
+    ],
+    glusterfs: (source: Source<'glusterfs'> & { readonly endpointsNamespace?: string | undefined }, at: string) => [
+      ...notEmpty(`${at}.endpoints`, source.endpoints),
+      ...notEmpty(`${at}.path`, source.path),
+      ...givenFormatted(`${at}.endpointsNamespace`, source.endpointsNamespace, dnsLabelProblems),
+    ],
+    flocker: flockerErrors,
+    rbd: needs<Source<'rbd'>>('monitors', 'image'),
+    cinder: ({ volumeID, secretRef }: Source<'cinder'>, at: string) => [
+      ...notEmpty(`${at}.volumeID`, volumeID),
+      ...secretErrors(secretRef, at, isPersistent),
+    ],
+    cephfs: needs<Source<'cephfs'>>('monitors'),
+    quobyte: quobyteErrors,
+    fc: fibreChannelErrors,
+    flexVolume: flexErrors,
+    azureFile: (source: Source<'azureFile'> & { readonly secretNamespace?: string | undefined }, at: string) => [
+      ...notEmpty(`${at}.secretName`, source.secretName),
+      ...notEmpty(`${at}.shareName`, source.shareName),
+      ...(source.secretNamespace === '' ? [missing(`${at}.secretNamespace`)] : []),
+    ],
+    vsphereVolume: needs<Source<'vsphereVolume'>>('volumePath'),
+    photonPersistentDisk: needs<Source<'photonPersistentDisk'>>('pdID'),
+    portworxVolume: needs<Source<'portworxVolume'>>('volumeID'),
+    azureDisk: azureDiskErrors,
+    storageos: ({ volumeName, volumeNamespace, secretRef }: Source<'storageos'>, at: string) => [
+      ...formatted(`${at}.volumeName`, volumeName, dnsLabelProblems),
+      ...optionalFormatted(`${at}.volumeNamespace`, volumeNamespace, dnsLabelProblems),
+      ...secretErrors(secretRef, at, isPersistent),
+    ],
+    scaleIO: needs<Source<'scaleIO'>>('gateway', 'system', 'volumeName'),
+  };
+}
