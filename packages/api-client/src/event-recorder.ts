@@ -3,8 +3,8 @@
  *
  * - `record` never waits and never throws; events are for people, no work may depend on them.
  * - The same event again raises the count of the first instead of making another.
- * - One object gets a burst of 25 events, and then one every five minutes. The rest are dropped, and so are events that
- *   arrive while 1,000 wait to be written.
+ * - One object gets a burst of 25 events of each type, and then one every five minutes. The rest are dropped, and so are
+ *   events that arrive while 1,000 wait to be written.
  */
 import { type Event, type KubeObject, events, timestamp } from '@flotilla/api';
 import {
@@ -77,8 +77,8 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
   const closing = new AbortController();
   let writing: Promise<void> | undefined;
 
-  const allowed = (about: EventSubject, nowMs: number): boolean => {
-    const key = subjectKey(about);
+  const allowed = (about: EventSubject, { type }: EventDraft, nowMs: number): boolean => {
+    const key = `${subjectKey(about)} ${type}`;
     const bucket = buckets.get(key) ?? { tokens: burst, atMs: nowMs };
     bucket.tokens = Math.min(burst, bucket.tokens + (nowMs - bucket.atMs) / refillMs);
     bucket.atMs = nowMs;
@@ -124,7 +124,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
   return {
     record(about, event) {
       const atMs = clock.wallMs();
-      if (closing.signal.aborted || waiting.length >= maxWaiting || !allowed(about, clock.monotonicMs())) return;
+      if (closing.signal.aborted || waiting.length >= maxWaiting || !allowed(about, event, clock.monotonicMs())) return;
       waiting.push({ about, event, atMs });
       writing ??= drain();
     },

@@ -72,3 +72,14 @@ t.test('a server that refuses or hangs is nobody’s problem', async (t) => {
   }
   t.doesNotThrow(() => recorder.close());
 });
+
+t.test('a flood of warnings does not hide the success that follows', async (t) => {
+  const { recorder, recorded } = setUp();
+  for (let i = 0; i < 30; i++) recorder.record(about, { type: 'Warning', reason: 'FailedScheduling', message: 'no' });
+  recorder.record(about, { type: 'Normal', reason: 'Scheduled', message: 'yes' });
+  await recorder.flush();
+  t.same((await recorded()).map(({ reason = '', count }) => `${reason} ${count}`).sort(), [
+    'FailedScheduling 25',
+    'Scheduled 1',
+  ]);
+});
