@@ -4,7 +4,7 @@
  * Each new node changes the message of every waiting pod, so rejections come faster than they can be written. A pod has
  * at most one rejection that is being written, and one that waits; a newer rejection takes the place of the one that waits.
  */
-import { type Pod, type PodStatus, pods, timestamp } from '@flotilla/api';
+import { type Pod, pods, timestamp } from '@flotilla/api';
 import {
   type ApiClient,
   type EventRecorder,
@@ -112,7 +112,7 @@ function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: 
     if (!pod) return;
     const message = report.hint === undefined ? report.message : `${report.message} ${report.hint}`;
     recorder.record(pod, { type: 'Warning', reason: 'FailedScheduling', message });
-    const status = statusPatch(pod.status, report, clock.wallMs());
+    const status = statusPatch(pod, report, clock.wallMs());
     if (!status) return;
     const { namespace, name, uid } = pod.metadata;
     const patch = { type: 'application/strategic-merge-patch+json', body: { metadata: { uid }, status } } as const;
@@ -128,15 +128,17 @@ function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: 
 }
 
 function statusPatch(
-  status: PodStatus | undefined,
+  { metadata: { generation: observedGeneration }, status }: Pod,
   { message, promisedNode }: UnschedulableReport,
   nowMs: number,
 ): object | undefined {
   const old = status?.conditions?.find((one) => one.type === 'PodScheduled' && one.status === 'False');
-  if (old?.message === message && promisedNode === undefined) return undefined;
+  const isKnown = old?.message === message && old.observedGeneration === observedGeneration;
+  if (isKnown && promisedNode === undefined) return undefined;
   const lastTransitionTime = old?.lastTransitionTime ?? timestamp(nowMs);
+  const condition = { type: 'PodScheduled', status: 'False', reason: 'Unschedulable', message };
   return {
-    conditions: [{ type: 'PodScheduled', status: 'False', reason: 'Unschedulable', message, lastTransitionTime }],
+    conditions: [{ ...condition, observedGeneration, lastTransitionTime }],
     ...(promisedNode !== undefined && { nominatedNodeName: promisedNode }),
   };
 }

@@ -124,3 +124,18 @@ t.test('a refusal that others have skipped is written, whenever two writes end a
     }
   }
 });
+
+t.test('a refusal names the generation of the pod that it is about', async (t) => {
+  const { client, run, pod: read } = await cluster(t);
+  const observed = async (): Promise<number | undefined> => {
+    await run(2000);
+    return (await read('p')).status?.conditions?.[0]?.observedGeneration;
+  };
+  await client.resource(nodes).create(node('closed', { taints: [{ key: 'closed', effect: 'NoSchedule' }] }));
+  const { metadata } = await client.resource(pods).create(pod('p'));
+  t.equal(await observed(), 1);
+  const body = { spec: { tolerations: [{ key: 'other', operator: 'Exists' }] } };
+  await client.resource(pods).patch(metadata, { type: 'application/merge-patch+json', body });
+  await client.resource(nodes).create(node('closed-too', { taints: [{ key: 'closed', effect: 'NoSchedule' }] }));
+  t.equal(await observed(), 2);
+});

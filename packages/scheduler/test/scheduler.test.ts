@@ -177,7 +177,8 @@ t.test('a claim that waits for its first consumer gets a volume that the chosen 
   await client.resource(pods).create(using('lost'));
   await run(1000);
   t.match(await place('lost'), /persistentvolumeclaim "lost" not found/);
-  t.equal((await client.resource(persistentVolumes).get({ name: 'disk' })).spec.claimRef?.name, 'data');
+  const { claimRef } = (await client.resource(persistentVolumes).get({ name: 'disk' })).spec;
+  t.match(claimRef, { name: 'data', resourceVersion: /^\d+$/ });
   t.equal(await place('data'), '', 'the pod waits until the claim is bound');
   const current = await client.resource(persistentVolumeClaims).get({ namespace: 'default', name: 'data' });
   const annotations = { 'pv.kubernetes.io/bind-completed': 'yes' };

@@ -100,6 +100,7 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
       ...(resourceVersion !== undefined && { resourceVersion }),
       ...(labels && { labels }),
       ...(isWaiting && annotations && { annotations }),
+      ...(isWaiting && metadata.generation !== undefined && { generation: metadata.generation }),
       ...(deletionTimestamp !== undefined && { deletionTimestamp }),
       ...(ownerReferences && { ownerReferences }),
     },

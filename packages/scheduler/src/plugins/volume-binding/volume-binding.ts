@@ -53,7 +53,7 @@ export function volumeBinding(
     });
 
   const write = async (choice: VolumeChoice, node: string, signal: AbortSignal): Promise<void> => {
-    const { namespace, name, uid } = choice.claim.metadata;
+    const { namespace, name, uid, resourceVersion } = choice.claim.metadata;
     if (choice.type === 'provision') {
       const body = { metadata: { annotations: { [selectedNodeAnnotation]: node } } };
       await client
@@ -62,7 +62,7 @@ export function volumeBinding(
       return;
     }
     const { volume } = choice;
-    const claimRef = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid };
+    const claimRef = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid, resourceVersion };
     const annotations = { ...volume.metadata.annotations, [boundByControllerAnnotation]: 'yes' };
     const bound = { ...volume, metadata: { ...volume.metadata, annotations }, spec: { ...volume.spec, claimRef } };
     await client.resource(persistentVolumes).update(bound, { signal });
