@@ -77,6 +77,15 @@ for (const [when, act] of Object.entries(ends)) {
   });
 }
 
+t.test('a mirrored slice gets the annotations of its Endpoints, but not those of kubectl', async (t) => {
+  const { client, clock } = await startMirroring(t);
+  const annotations = { note: 'a', 'kubectl.kubernetes.io/last-applied-configuration': '{}' };
+  await client.resource(endpoints).patch(outside, merge({ metadata: { annotations } }));
+  await clock.advance(1000);
+  const [slice] = (await client.resource(endpointSlices).list()).items;
+  t.same([slice?.metadata.generateName, slice?.metadata.annotations], ['outside-', { note: 'a' }]);
+});
+
 t.test('handwritten Endpoints wait for their Service, and are deleted with it', async (t) => {
   const { client, clock } = await clusterWith(t, ['endpoints-controller']);
   const count = async (): Promise<number> => {

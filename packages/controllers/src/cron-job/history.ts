@@ -4,10 +4,13 @@ import { isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
 import { conditionOf, isOver } from '../job/outcome.ts';
 
+export const scheduledAnnotation = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
+
 /** The status that follows from the jobs: which jobs still run, and when one last succeeded. */
 export function statusFrom({ recorder }: ControllerContext, cronJob: CronJob, children: readonly Job[]): CronJobStatus {
   const { status = {} } = cronJob;
   const listed = new Set((status.active ?? []).map(({ uid }) => uid));
+  const expired = expiredJobs(cronJob, children);
   let lastSuccessful = status.lastSuccessfulTime;
   const active: ObjectReference[] = [];
   for (const child of children) {
@@ -17,11 +20,11 @@ export function statusFrom({ recorder }: ControllerContext, cronJob: CronJob, ch
       lastSuccessful = succeeded;
     if (!isOver(child)) {
       active.push(referenceTo(child));
-      if (!listed.has(uid)) {
+      if (!listed.has(uid) && !isUnrecordedRun(child, status)) {
         const message = `Saw a job that the controller did not create or forgot: ${name}`;
         recorder.record(cronJob, { type: 'Warning', reason: 'UnexpectedJob', message });
       }
-    } else if (listed.has(uid)) {
+    } else if (listed.has(uid) && !expired.includes(child)) {
       const condition = conditionOf(child, 'Complete') ? 'Complete' : 'Failed';
       const message = `Saw completed job: ${name}, condition: ${condition}`;
       recorder.record(cronJob, { type: 'Normal', reason: 'SawCompletedJob', message });
@@ -38,29 +41,28 @@ export function statusFrom({ recorder }: ControllerContext, cronJob: CronJob, ch
   };
 }
 
+/** The write that records a run fails if the user edits the cron job at that moment. */
+function isUnrecordedRun({ metadata }: Job, { lastScheduleTime = '' }: CronJobStatus): boolean {
+  return (metadata.annotations?.[scheduledAnnotation] ?? '') > lastScheduleTime;
+}
+
 export function referenceTo({ apiVersion, kind, metadata }: Job): ObjectReference {
   const { namespace, name, uid, resourceVersion } = metadata;
   return { apiVersion, kind, namespace, name, uid, resourceVersion };
 }
 
-/** Deletes the finished jobs beyond the two history limits, oldest first. */
-export async function removeOldJobs(
-  context: ControllerContext,
-  cronJob: CronJob,
-  children: readonly Job[],
-  signal: AbortSignal,
-): Promise<void> {
+/** The finished jobs beyond the two history limits, oldest first. */
+export function expiredJobs(cronJob: CronJob, children: readonly Job[]): readonly Job[] {
   const { successfulJobsHistoryLimit = 3, failedJobsHistoryLimit = 1 } = cronJob.spec;
   const begun = ({ status, metadata }: Job): string =>
     `${status?.startTime ?? metadata.creationTimestamp} ${metadata.name}`;
   const ofType = (type: string): readonly Job[] =>
     children.filter((child) => conditionOf(child, type)).sort((a, b) => (begun(a) < begun(b) ? -1 : 1));
   const beyond = (all: readonly Job[], limit: number): readonly Job[] => all.slice(0, Math.max(0, all.length - limit));
-  const old = [
+  return [
     ...beyond(ofType('Complete'), successfulJobsHistoryLimit),
     ...beyond(ofType('Failed'), failedJobsHistoryLimit),
   ];
-  for (const job of old) await removeJob(context, { cronJob, job }, signal);
 }
 
 export async function removeJob(

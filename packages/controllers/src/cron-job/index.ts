@@ -22,7 +22,7 @@ import { byController } from '../ownership/indexes.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { nothingSelected, ownersOf } from '../ownership/owner-kind.ts';
 
-import { referenceTo, removeJob, removeOldJobs, statusFrom } from './history.ts';
+import { expiredJobs, referenceTo, removeJob, scheduledAnnotation, statusFrom } from './history.ts';
 import { type Schedule, dueSince, manyMissed, scheduleOf } from './schedule.ts';
 
 /** The reconcile is scheduled this much after the due time, so that it never runs too early. */
@@ -49,7 +49,7 @@ export const cronJobController: ControllerDefinition = {
       const children = await childrenOf(context, cronJob, signal);
       const state = { context, cronJob, children, nowMs: clock.wallMs() };
       const status = statusFrom(context, cronJob, children);
-      await removeOldJobs(context, cronJob, children, signal);
+      for (const job of expiredJobs(cronJob, children)) await removeJob(context, { cronJob, job }, signal);
       const schedule = cronJob.metadata.deletionTimestamp === undefined ? readSchedule(state) : undefined;
       const started: Started = schedule
         ? await startDue(state, { schedule, status }, signal)
@@ -156,7 +156,7 @@ async function createJob(
 ): Promise<Job | undefined> {
   const { metadata, spec } = cronJob.spec.jobTemplate;
   const at = { namespace: cronJob.metadata.namespace, name: jobName(cronJob, dueMs) };
-  const annotations = { ...metadata.annotations, 'batch.kubernetes.io/cronjob-scheduled-timestamp': timestamp(dueMs) };
+  const annotations = { ...metadata.annotations, [scheduledAnnotation]: timestamp(dueMs) };
   const ownerReferences = [controllerReference(cronJob)];
   const wanted: Job = {
     apiVersion: 'batch/v1',

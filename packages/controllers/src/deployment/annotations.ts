@@ -53,7 +53,7 @@ export function newestAnnotations(
 ): Annotations {
   const known = newest?.metadata.annotations ?? {};
   const old = newest ? revisionOf(newest) : 0;
-  const annotations = { ...known, ...copiedAnnotations(deployment), ...sizeAnnotations(deployment) };
+  const annotations = { ...known, ...copiedAnnotations(deployment), ...(!newest && sizeAnnotations(deployment)) };
   if (old >= revision) return annotations;
   const history = [known[revisionHistoryAnnotation], old === 0 ? undefined : String(old)].filter(Boolean).join(',');
   return {

@@ -61,6 +61,7 @@ async function advance(step: Step): Promise<void> {
   const { deployment } = rollout;
   if (deployment.spec.paused === true || isResized(rollout)) {
     await resizeAll(step);
+    if (rollout.newest) await ensureNewest(step);
     if (deployment.spec.paused === true) await removeOldReplicaSets(step);
     return;
   }

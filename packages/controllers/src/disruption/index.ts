@@ -72,6 +72,9 @@ export const disruptionController: ControllerDefinition = {
       if (!budget) return undefined;
       const selector = requirementsOf(budget.spec.selector);
       const selected = selectedPods(caches, budget.metadata.namespace, selector);
+      if (selected.length === 0) {
+        context.recorder.record(budget, { type: 'Normal', reason: 'NoPods', message: 'No matching pods found' });
+      }
       const nowMs = clock.wallMs();
       const disrupted = stillDisrupted(budget, selected, nowMs);
       const counts = await countsOf(context, { budget, selected, disrupted }, signal);
@@ -160,7 +163,8 @@ async function writeStatus(
   const state = disruptionsAllowed > 0 ? 'True' : 'False';
   const old = status.conditions?.find(({ type }) => type === 'DisruptionAllowed');
   const lastTransitionTime = old?.status === state ? old.lastTransitionTime : timestamp(nowMs);
-  const observedGeneration = budget.metadata.generation;
+  // The counts of a failed sync are old ones, and so is their generation.
+  const observedGeneration = failed ? status.observedGeneration : budget.metadata.generation;
   const condition = {
     type: 'DisruptionAllowed',
     status: state,

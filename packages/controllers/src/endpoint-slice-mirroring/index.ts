@@ -16,11 +16,13 @@ import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flo
 import type { Index } from '../caches/caches.ts';
 import type { AddressFamily } from '../endpoint-slice/endpoints.ts';
 import { managedByLabel, serviceNameLabel, sliceName } from '../endpoint-slice/metadata.ts';
+import { triggerTimeAnnotation } from '../endpoint-slice/trigger-time.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 const managedByThisController = 'endpointslicemirroring-controller.k8s.io';
 const skipLabel = 'endpointslice.kubernetes.io/skip-mirror';
 const leaderAnnotation = 'control-plane.alpha.kubernetes.io/leader';
+const notMirrored = new Set(['kubectl.kubernetes.io/last-applied-configuration', triggerTimeAnnotation]);
 /** The most addresses of one subset: the standard's own limit. */
 const maxMirrored = 1000;
 
@@ -47,7 +49,8 @@ export const endpointSliceMirroringController: ControllerDefinition = {
       const known = caches.of(endpointSlices).find(mirrorsOf, key);
       for (const slice of wanted) {
         const old = known.find(({ metadata }) => metadata.name === slice.metadata.name);
-        const current = old ? { ...slice, metadata: { ...old.metadata, labels: slice.metadata.labels } } : slice;
+        const { labels, annotations } = slice.metadata;
+        const current = old ? { ...slice, metadata: { ...old.metadata, labels, annotations } } : slice;
         if (old && sameWhenStored(endpointSlices, current, old)) continue;
         try {
           if (old) await resource.update(current, { signal });
@@ -114,14 +117,16 @@ function sliceOf(written: Endpoints, { subset, family, mirrored, taken }: Mirror
   const ports = (subset.ports ?? []).map(({ name = '', protocol = 'TCP', ...port }) => ({ ...port, name, protocol }));
   const name = sliceName(written, { family, ports }, taken);
   taken.add(name);
-  const { namespace, labels } = written.metadata;
+  const { namespace, labels, annotations = {} } = written.metadata;
   return {
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
     metadata: {
       name,
+      generateName: `${written.metadata.name}-`,
       namespace,
       labels: { ...labels, [serviceNameLabel]: written.metadata.name, [managedByLabel]: managedByThisController },
+      annotations: Object.fromEntries(Object.entries(annotations).filter(([key]) => !notMirrored.has(key))),
       ownerReferences: [controllerReference(written)],
     },
     addressType: family,

@@ -26,6 +26,11 @@ export interface EndpointInputs {
   nodeOf(name: string): Node | undefined;
 }
 
+/** Without a selector, the user or another controller writes the endpoints. An ExternalName Service has none. */
+export function selectsPods({ spec }: Service): boolean {
+  return spec.type !== 'ExternalName' && Object.keys(spec.selector ?? {}).length > 0;
+}
+
 /** @returns the groups, by a text that is equal for equal ports. */
 export function endpointGroups(inputs: EndpointInputs, family: AddressFamily): ReadonlyMap<string, EndpointGroup> {
   const groups = new Map<string, { readonly ports: readonly EndpointPort[]; readonly endpoints: Endpoint[] }>();

@@ -17,9 +17,10 @@ import type { Caches, Index } from '../caches/caches.ts';
 import type { Concerns, ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { labelValues, selectedPods } from '../pod/indexes.ts';
-import { type AddressFamily, endpointGroups } from './endpoints.ts';
+import { type AddressFamily, endpointGroups, selectsPods } from './endpoints.ts';
 import { headlessLabel, managedByLabel, managedByThisController, serviceNameLabel, sliceName } from './metadata.ts';
-import { type PlacedSlice, hasPorts, place } from './placement.ts';
+import { type PlacedSlice, placeAll } from './placement.ts';
+import { withTriggerTime } from './trigger-time.ts';
 
 /** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;
@@ -70,14 +71,13 @@ export const endpointSliceController: ControllerDefinition = {
         for (const slice of slices) await remove(slice, signal);
         return undefined;
       }
-      // For a service without a selector, the user or another controller writes the slices.
-      if (Object.keys(service.spec.selector ?? {}).length === 0) return undefined;
+      if (!selectsPods(service)) return undefined;
       const wanted = wantedSlices(caches, service, slices);
       const used = new Set(wanted.map(({ metadata }) => metadata.uid));
       for (const slice of wanted) {
         const old = slices.find(({ metadata }) => metadata.name === slice.metadata.name);
         if (old && sameWhenStored(endpointSlices, old, slice)) continue;
-        written.wrote(key, await write(slice, signal));
+        written.wrote(key, await write(withTriggerTime(slice, { caches, service, slices }), signal));
       }
       for (const slice of slices) if (!used.has(slice.metadata.uid)) await remove(slice, signal);
       return undefined;
@@ -98,13 +98,7 @@ function wantedSlices(caches: Caches, service: Service, slices: readonly Endpoin
   return families.flatMap((family) => {
     const groups = endpointGroups({ service, pods: selected, nodeOf: (name) => caches.of(nodes).get(name) }, family);
     const ofFamily = slices.filter(({ addressType }) => addressType === family);
-    return [...groups.values()].flatMap((group) => {
-      const placed = place(
-        group,
-        ofFamily.filter((slice) => hasPorts(slice, group.ports)),
-      );
-      return placed.filter(({ endpoints }) => endpoints.length > 0).map((one) => sliceOf(service, family, one, taken));
-    });
+    return placeAll([...groups.values()], ofFamily).map((one) => sliceOf(service, family, one, taken));
   });
 }
 
@@ -128,7 +122,13 @@ function sliceOf(service: Service, family: AddressFamily, placed: PlacedSlice, t
   return {
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
-    metadata: { name, namespace: service.metadata.namespace, labels, ownerReferences },
+    metadata: {
+      name,
+      generateName: `${service.metadata.name}-`,
+      namespace: service.metadata.namespace,
+      labels,
+      ownerReferences,
+    },
     addressType: family,
     ports,
     endpoints,

@@ -14,8 +14,26 @@ export interface PlacedSlice {
   readonly endpoints: readonly Endpoint[];
 }
 
+/**
+ * Places the endpoints of one address family. A slice that would be left empty is reused, and a Service without endpoints keeps one as
+ * a placeholder: it tells clients that the controller has seen the Service.
+ */
+export function placeAll(groups: readonly EndpointGroup[], existing: readonly EndpointSlice[]): readonly PlacedSlice[] {
+  const filled = groups
+    .flatMap((group) =>
+      place(
+        group,
+        existing.filter(({ ports }) => deepEqual(ports ?? [], group.ports)),
+      ),
+    )
+    .filter(({ endpoints }) => endpoints.length > 0);
+  const unused = existing.filter((slice) => !filled.some((one) => one.existing === slice));
+  const placed = filled.length > 0 ? filled : [{ existing: undefined, ports: [], endpoints: [] }];
+  return placed.map((one) => ({ ...one, existing: one.existing ?? unused.shift() }));
+}
+
 /** @param existing the service's slices of this address family with exactly these ports. */
-export function place(group: EndpointGroup, existing: readonly EndpointSlice[]): readonly PlacedSlice[] {
+function place(group: EndpointGroup, existing: readonly EndpointSlice[]): readonly PlacedSlice[] {
   const left = new Map(group.endpoints.map((endpoint) => [identityOf(endpoint), endpoint]));
   const kept = existing.map((slice) => ({ existing: slice, endpoints: takeKnown(slice, left) }));
   const fresh = [...left.values()];
@@ -43,8 +61,4 @@ function takeKnown({ endpoints }: EndpointSlice, left: Map<string, Endpoint>): E
 
 function identityOf({ targetRef, addresses }: Endpoint): string {
   return targetRef?.uid ?? addresses.join();
-}
-
-export function hasPorts({ ports }: EndpointSlice, wanted: readonly EndpointPort[]): boolean {
-  return deepEqual(ports ?? [], wanted);
 }

@@ -14,7 +14,7 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
-import { endpointGroups } from '../endpoint-slice/endpoints.ts';
+import { endpointGroups, selectsPods } from '../endpoint-slice/endpoints.ts';
 import { servicesOf } from '../endpoint-slice/index.ts';
 import { headlessLabel } from '../endpoint-slice/metadata.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
@@ -54,8 +54,7 @@ export const endpointsController: ControllerDefinition = {
         abandoned.delete(key);
         return;
       }
-      // The Endpoints of a service without a selector are written by hand.
-      if (Object.keys(service.spec.selector ?? {}).length === 0) return;
+      if (!selectsPods(service)) return;
       const wanted = endpointsOf(caches, service, known);
       if (known && sameWhenStored(endpoints, wanted, known)) return;
       try {
@@ -94,7 +93,8 @@ function endpointsOf(caches: Caches, service: Service, known: Endpoints | undefi
       ...group,
       endpoints: group.endpoints.filter(({ conditions }) => keepsUnready || conditions?.terminating !== true),
     }))
-    .filter((group) => group.endpoints.length > 0)
+    // A pod with none of the named target ports is left out. Only a headless Service may have no ports at all.
+    .filter((group) => group.endpoints.length > 0 && (group.ports.length > 0 || !service.spec.ports?.length))
     .sort((a, b) => (JSON.stringify(a.ports) < JSON.stringify(b.ports) ? -1 : 1))
     .map((group): EndpointSubset => {
       const addresses = take(group.endpoints.filter(({ conditions }) => conditions?.ready === true));

@@ -7,6 +7,7 @@ import {
   type ControllerRevision,
   type KubeObject,
   type PodTemplateSpec,
+  controllerOf,
   controllerReference,
   controllerRevisions,
   deepEqual,
@@ -78,8 +79,10 @@ export async function revisionHistory<T extends Versioned>(
       data,
       revision,
     };
-    const newest = await createOrFind(wanted);
-    if (newest && isControlledBy(newest, owner) && deepEqual(newest.data, data)) {
+    // The garbage collector deletes or orphans the revisions of a deleted owner, and must not find a new one each time.
+    const newest = owner.metadata.deletionTimestamp === undefined ? await createOrFind(wanted) : wanted;
+    // An orphan is no collision: it is adopted next, unless the cache has yet to show the owner's deletion.
+    if (newest && (isControlledBy(newest, owner) || !controllerOf(newest)) && deepEqual(newest.data, data)) {
       return { newest, all: [...all, newest], collisionCount: collisions };
     }
   }

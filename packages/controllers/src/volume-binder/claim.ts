@@ -5,21 +5,26 @@
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type Pod,
   type StorageClass,
   bindCompletedAnnotation,
   boundByControllerAnnotation,
   deepEqual,
   isBound,
+  isFinished,
   isReservedFor,
   matchingVolume,
   persistentVolumeClaims,
   persistentVolumes,
+  pods,
   selectedNodeAnnotation,
   storageClassOf,
   storageClasses,
   volumeMismatch,
 } from '@flotilla/api';
+import { keyOf } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
+import { byClaim } from '../volume-protection/claims-of-pod.ts';
 
 const provisionerAnnotations = [
   'volume.beta.kubernetes.io/storage-provisioner',
@@ -66,6 +71,8 @@ export async function bindClaim(
   await ask(context, { claim, storageClass, waits }, signal);
 }
 
+export const awaitsNode = (pod: Pod): boolean => !pod.spec.nodeName && !isFinished(pod);
+
 interface Wish {
   readonly claim: PersistentVolumeClaim;
   readonly storageClass: StorageClass | undefined;
@@ -73,13 +80,20 @@ interface Wish {
 }
 
 async function ask(
-  { client, recorder }: ControllerContext,
+  { caches, client, recorder }: ControllerContext,
   { claim, storageClass, waits }: Wish,
   signal: AbortSignal,
 ): Promise<void> {
   const tell = (reason: string, message: string, type: 'Normal' | 'Warning' = 'Normal'): void =>
     recorder.record(claim, { type, reason, message });
   if (waits && claim.metadata.annotations?.[selectedNodeAnnotation] === undefined) {
+    const names = caches
+      .of(pods)
+      .find(byClaim, keyOf(claim))
+      .filter(awaitsNode)
+      .map(({ metadata }) => metadata.name);
+    const waiting = `pod${names.length > 1 ? 's' : ''} ${names.sort().join(',')}`;
+    if (names.length > 0) return tell('WaitForPodScheduled', `waiting for ${waiting} to be scheduled`);
     return tell('WaitForFirstConsumer', 'waiting for first consumer to be created before binding');
   }
   const name = storageClassOf(claim);

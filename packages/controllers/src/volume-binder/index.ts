@@ -2,11 +2,12 @@
  * Binds volumes and claims, one to one. `claim.ts` binds, and `volume.ts` handles the phases of a volume. Two claims
  * never get the same volume: only one worker binds, and each write applies only to the version that was read.
  */
-import { type PersistentVolume, persistentVolumeClaims, persistentVolumes, storageClasses } from '@flotilla/api';
+import { type PersistentVolume, persistentVolumeClaims, persistentVolumes, pods, storageClasses } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { bindClaim } from './claim.ts';
+import { byClaim } from '../volume-protection/claims-of-pod.ts';
+import { awaitsNode, bindClaim } from './claim.ts';
 import { settleVolume } from './volume.ts';
 
 const byClaimUid: Index<PersistentVolume> = {
@@ -17,7 +18,7 @@ const byClaimUid: Index<PersistentVolume> = {
 export const volumeBinder: ControllerDefinition = {
   name: 'persistentvolume-binder-controller',
   workers: 1,
-  reads: [persistentVolumes, persistentVolumeClaims, storageClasses],
+  reads: [persistentVolumes, persistentVolumeClaims, storageClasses, pods],
   register(context) {
     const { caches, enqueueOn } = context;
     const unbound = (): readonly string[] =>
@@ -42,6 +43,9 @@ export const volumeBinder: ControllerDefinition = {
       return [`volume ${metadata.name}`, ...claims];
     });
     enqueueOn(storageClasses, unbound);
+    enqueueOn(pods, (pod, change) =>
+      change === 'added' && awaitsNode(pod) ? byClaim.valuesOf(pod).map((key) => `claim ${key}`) : [],
+    );
 
     return async (key, signal) => {
       const [sort, name = ''] = key.split(' ');

@@ -130,6 +130,21 @@ t.test('Replace ends the job that runs, but never the job of this very time', as
   await cluster.clock.advance(minuteMs);
   t.same(await times(cluster), ['01-01 00:02']);
   t.equal((await eventsOf(cluster, 'SuccessfulDelete')).length, 1);
+  t.same(await eventsOf(cluster, 'UnexpectedJob'), [], 'although the first write of the status failed');
   const { status } = await cluster.client.resource(cronJobs).get(at);
   t.match(status, { lastScheduleTime: '2026-01-01T00:02:00Z', active: { length: 1 } });
+});
+
+t.test('a finished job that the history has no room for is reported as deleted only', async (t) => {
+  const cluster = await startCron(t, { failedJobsHistoryLimit: 0 });
+  await cluster.clock.advance(1.1 * minuteMs);
+  const conditions = ['FailureTarget', 'Failed'].map((type) => ({ type, status: 'True' }));
+  for (const job of await jobsOf(cluster)) {
+    await cluster.client
+      .resource(jobs)
+      .updateStatus({ ...job, status: { startTime: '2026-01-01T00:01:00Z', conditions } });
+  }
+  await cluster.clock.advance(1000);
+  t.equal((await eventsOf(cluster, 'SuccessfulDelete')).length, 1);
+  t.same(await eventsOf(cluster, 'SawCompletedJob'), []);
 });

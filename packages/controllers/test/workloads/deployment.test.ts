@@ -1,7 +1,7 @@
 import { type Deployment, deployments, pods } from '@flotilla/api';
 import { isConflict } from '@flotilla/api-client';
 import t from 'tap';
-import { type Cluster, startCluster, webDeployment } from '../support/cluster.ts';
+import { type Cluster, clusterWith, startCluster, webDeployment } from '../support/cluster.ts';
 
 async function change(cluster: Cluster, edit: (deployment: Deployment) => Deployment): Promise<void> {
   for (;;) {
@@ -204,4 +204,15 @@ t.test('an orphaned ReplicaSet that matches is adopted, with its pods', async (t
   t.equal((await cluster.client.resource(pods).list()).items.length, 3);
   t.equal(first.isLeader, true);
   await cluster.close();
+});
+
+t.test('the newest ReplicaSet of a paused deployment gets its annotations and minReadySeconds', async (t) => {
+  const cluster = await clusterWith(t, ['deployment-controller']);
+  const resource = cluster.client.resource(deployments);
+  const { metadata } = await resource.create(webDeployment());
+  await cluster.clock.advance(1000);
+  const body = { metadata: { annotations: { cause: 'a' } }, spec: { paused: true, minReadySeconds: 5 } };
+  await resource.patch(metadata, { type: 'application/merge-patch+json', body });
+  await cluster.clock.advance(1000);
+  t.match(await cluster.replicaSets(), [{ metadata: { annotations: { cause: 'a' } }, spec: { minReadySeconds: 5 } }]);
 });

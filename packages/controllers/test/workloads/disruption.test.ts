@@ -40,3 +40,23 @@ t.test('a pod without a controller gets a warning, and blocks no eviction', asyn
   t.match((await budgets.get(metadata)).status, { expectedPods: 1, currentHealthy: 2, disruptionsAllowed: 2 });
   t.match(await eventsOf(cluster, 'UnmanagedPods'), [/"stray"/u]);
 });
+
+t.test('a budget says when it selects no pod, and keeps its old generation when it cannot count', async (t) => {
+  const cluster = await clusterWith(t, ['disruption-controller']);
+  const { client, clock } = cluster;
+  const metadata = { namespace: 'default', name: 'web' };
+  const owner = webDeployment();
+  const { selector, template } = owner.spec;
+  const budgets = client.resource(podDisruptionBudgets);
+  const spec = { selector, maxUnavailable: 1 };
+  await budgets.create({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata, spec });
+  await clock.advance(1000);
+  t.same(await eventsOf(cluster, 'NoPods'), ['PodDisruptionBudget web: No matching pods found']);
+
+  await client
+    .resource(pods)
+    .create(podOfTemplate({ ...owner, metadata: { ...metadata, uid: 'gone' } }, template, 'a'));
+  await budgets.patch(metadata, { type: 'application/merge-patch+json', body: { spec: { maxUnavailable: 2 } } });
+  await clock.advance(1000);
+  t.match((await budgets.get(metadata)).status, { observedGeneration: 1, conditions: [{ reason: 'SyncFailed' }] });
+});

@@ -1,4 +1,4 @@
-import { type StatefulSet, persistentVolumeClaims, pods, statefulSets } from '@flotilla/api';
+import { type StatefulSet, controllerRevisions, persistentVolumeClaims, pods, statefulSets } from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { type Cluster, clusterWith, webDeployment } from '../support/cluster.ts';
 
@@ -111,3 +111,20 @@ t.test('whenDeleted: Delete keeps all claims until the set goes', async (t) => {
   await settle(cluster);
   t.same(await claims(cluster), []);
 });
+
+for (const [propagationPolicy, left] of [
+  ['Orphan', 1],
+  ['Foreground', 0],
+] as const) {
+  t.test(`a set that is deleted with ${propagationPolicy} makes no new revision`, async (t) => {
+    const cluster = await startSet(t, {});
+    const created: unknown[] = [];
+    cluster.server.intercept = ({ verb, ref, body }) => {
+      if (verb === 'create' && ref.resource === 'controllerrevisions') created.push(body);
+    };
+    await cluster.client.resource(statefulSets).delete(at, { propagationPolicy });
+    await settle(cluster);
+    t.same(created, []);
+    t.equal((await cluster.client.resource(controllerRevisions).list()).items.length, left);
+  });
+}

@@ -1,0 +1,29 @@
+/** The annotation from which proxies measure how long a change of a pod or a Service takes to reach them. */
+import { type Endpoint, type EndpointSlice, type Service, pods } from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
+import type { Caches } from '../caches/caches.ts';
+import { conditionOf } from '../pod/state.ts';
+
+export const triggerTimeAnnotation = 'endpoints.kubernetes.io/last-change-trigger-time';
+
+interface Before {
+  readonly caches: Caches;
+  readonly service: Service;
+  /** All slices of the Service before the change. */
+  readonly slices: readonly EndpointSlice[];
+}
+
+/** The trigger is the creation of the Service, or the earliest change of readiness that is new in the slice. Other changes have none. */
+export function withTriggerTime(slice: EndpointSlice, { caches, service, slices }: Before): EndpointSlice {
+  const stateOf = ({ targetRef, conditions }: Endpoint): string => `${targetRef?.uid} ${conditions?.serving}`;
+  const old = slices.find(({ metadata }) => metadata.name === slice.metadata.name);
+  const known = new Set(old?.endpoints.map(stateOf));
+  const transitions = slice.endpoints
+    .filter((endpoint) => !known.has(stateOf(endpoint)))
+    .flatMap(({ targetRef: { namespace, name = '' } = {} }) => caches.of(pods).get(nameKey({ namespace, name })) ?? [])
+    .flatMap((pod) => conditionOf(pod, 'Ready')?.lastTransitionTime ?? []);
+  const time = slices.length === 0 ? service.metadata.creationTimestamp : transitions.sort()[0];
+  const { [triggerTimeAnnotation]: _, ...others } = slice.metadata.annotations ?? {};
+  const annotations = { ...others, ...(time !== undefined && { [triggerTimeAnnotation]: time }) };
+  return { ...slice, metadata: { ...slice.metadata, annotations } };
+}
