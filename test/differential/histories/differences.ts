@@ -1,0 +1,42 @@
+/** The differences between two views, without those that are accepted or that come from a race in Kubernetes. */
+import { acceptedUnder } from '../accepted.ts';
+import type { Both } from './planes.ts';
+import type { View } from './view.ts';
+
+export interface Difference extends Both<string | undefined> {
+  /** `Kind name` */
+  readonly object: string;
+  /** Empty if only one side has the object. */
+  readonly path: string;
+}
+
+const isAccepted = acceptedUnder('Accepted differences in histories');
+
+/** Kubernetes also records these events when one of its caches lags, so it may have them where Flotilla does not. */
+const eventsOfLostRaces = new Set(['events[MissingJob]', 'events[UnexpectedJob]']);
+
+/** These fields of an EndpointSlice depend on how many changes each write of the controller happened to cover. */
+const batchingFields = /^metadata\.generation$|\/last-change-trigger-time$/;
+
+function isLostRace({ object, path, flotilla }: Difference): boolean {
+  if (object.startsWith('EndpointSlice ') && batchingFields.test(path)) return true;
+  return flotilla === undefined && eventsOfLostRaces.has(path);
+}
+
+export function differencesOf({ real, flotilla }: Both<View>): readonly Difference[] {
+  return keysOf(real, flotilla)
+    .flatMap((object): readonly Difference[] => {
+      const [theirs, ours] = [real.get(object)?.fields, flotilla.get(object)?.fields];
+      if (!theirs || !ours) return [{ object, path: '', real: theirs && 'exists', flotilla: ours && 'exists' }];
+      return keysOf(theirs, ours).map((path) => ({ object, path, real: theirs.get(path), flotilla: ours.get(path) }));
+    })
+    .filter((one) => one.real !== one.flotilla && !isLostRace(one) && !isAccepted(describe(one)));
+}
+
+function keysOf(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>): readonly string[] {
+  return [...new Set([...a.keys(), ...b.keys()])];
+}
+
+export function describe({ object, path, real = 'absent', flotilla = 'absent' }: Difference): string {
+  return `${object} ${path}: Kubernetes ${real}, Flotilla ${flotilla}`;
+}

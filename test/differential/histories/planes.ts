@@ -1,0 +1,148 @@
+/** The two control planes, with the same simulated nodes, and a cache of what each of them holds. */
+import {
+  type Event,
+  type KubeObject,
+  configMaps,
+  controllerRevisions,
+  cronJobs,
+  daemonSets,
+  deployments,
+  endpointSlices,
+  endpoints,
+  events,
+  jobs,
+  namespaces,
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  podDisruptionBudgets,
+  pods,
+  priorityClasses,
+  replicaSets,
+  replicationControllers,
+  resourceQuotas,
+  serviceAccounts,
+  services,
+  statefulSets,
+} from '@flotilla/api';
+import { type ApiClient, type ResourceType, createInformer, withoutManagedFields } from '@flotilla/api-client';
+import { createTaskGroup } from '@flotilla/base';
+import { startSimulatedNodes } from '@flotilla/simulated-nodes';
+import { type Maker, startControlPlane } from '../../control-plane/control-plane.ts';
+import type { Teardown } from '../../e2e/support/cluster.ts';
+import { until } from '../../e2e/support/until.ts';
+
+export interface Plane {
+  readonly client: ApiClient;
+  /** The namespace, its objects, and the PersistentVolumes that are labelled with its name. */
+  objectsOf(namespace: string): readonly KubeObject[];
+  eventsAbout(object: KubeObject): readonly Event[];
+}
+
+export type Both<T> = Readonly<Record<Maker, T>>;
+
+export const historyLabel = 'history';
+export const nodeNames = ['node-0', 'node-1', 'node-2', 'node-3'] as const;
+/** The taint of the last node. */
+export const taint = { key: 'dedicated', value: 'few', effect: 'NoSchedule' } as const;
+export const highPriority = 'high';
+
+const compared: readonly ResourceType[] = [
+  namespaces,
+  pods,
+  deployments,
+  replicaSets,
+  replicationControllers,
+  statefulSets,
+  daemonSets,
+  controllerRevisions,
+  jobs,
+  cronJobs,
+  services,
+  endpoints,
+  endpointSlices,
+  podDisruptionBudgets,
+  resourceQuotas,
+  persistentVolumeClaims,
+  persistentVolumes,
+  configMaps,
+  serviceAccounts,
+];
+
+/** These are on by default from 1.35. */
+const gates = '--feature-gates=DeploymentReplicaSetTerminatingReplicas=true,PodTopologyLabelsAdmission=true';
+/** A busy machine must not cost a leader its Lease. */
+const alone = ['--leader-elect=false'];
+const unthrottled = ['--kube-api-qps=5000', '--kube-api-burst=5000'];
+const flags = {
+  real: {
+    apiserver: [gates],
+    controllers: [
+      gates,
+      ...alone,
+      ...unthrottled,
+      '--node-monitor-grace-period=24h',
+      '--allocate-node-cidrs=false',
+      // The binder polls, and by default only every 15 s.
+      '--pvclaimbinder-sync-period=2s',
+      // A token for each controller would add seconds to the start.
+      '--use-service-account-credentials=false',
+      '--kubeconfig=/etc/kubernetes/super-admin.conf',
+    ],
+    scheduler: [...alone, ...unthrottled],
+  },
+  flotilla: {
+    controllers: [...alone, '--node-monitor-grace-seconds=86400', '--allocate-node-cidrs=false'],
+    scheduler: alone,
+  },
+};
+
+export async function startPlanes(t: Teardown): Promise<Both<Plane>> {
+  const [real, flotilla] = await Promise.all([startPlane(t, 'real'), startPlane(t, 'flotilla')]);
+  return { real, flotilla };
+}
+
+async function startPlane(t: Teardown, maker: Maker): Promise<Plane> {
+  const parts = { store: maker, apiserver: maker, controllers: maker, scheduler: maker };
+  const { api: client } = await startControlPlane(t, { ...parts, flags: flags[maker] });
+  await addNodes(t, client);
+  const priority = { apiVersion: 'scheduling.k8s.io/v1', kind: 'PriorityClass', value: 1000 } as const;
+  await client.resource(priorityClasses).create({ ...priority, metadata: { name: highPriority } });
+
+  const group = createTaskGroup();
+  t.teardown(() => group.close());
+  const caches = compared.map((type) =>
+    createInformer(client, type, {
+      indexers: { history: historyOf },
+      // The items of a list have no kind.
+      transform: (object) => ({ ...withoutManagedFields(object), kind: type.kind }),
+    }),
+  );
+  const eventCache = createInformer<Event>(client, events, {
+    indexers: { subject: ({ involvedObject }) => [involvedObject.uid ?? ''] },
+  });
+  for (const cache of [...caches, eventCache]) cache.start(group);
+  return {
+    client,
+    objectsOf: (namespace) => caches.flatMap((cache) => cache.byIndex('history', namespace)),
+    eventsAbout: ({ metadata }) => eventCache.byIndex('subject', metadata.uid ?? ''),
+  };
+}
+
+function historyOf({ metadata }: KubeObject): readonly string[] {
+  return [metadata.namespace ?? metadata.labels?.[historyLabel] ?? metadata.name];
+}
+
+/** The nodes have room for the pods of all histories, so that no history affects another. */
+async function addNodes(t: Teardown, client: ApiClient): Promise<void> {
+  const size = { cpu: '10000', maxPods: 10_000, leaseDurationSeconds: 3600 };
+  const simulated = startSimulatedNodes({ client, count: nodeNames.length, zones: ['a', 'b'], ...size });
+  t.teardown(() => simulated.close());
+  await simulated.ready;
+  const resource = client.resource(nodes);
+  const areReady = async (): Promise<boolean> =>
+    (await resource.list()).items.every(({ spec }) => !spec.taints?.length);
+  await until('the nodes have lost their not-ready taints', areReady, 300);
+  const body = { spec: { taints: [taint] } };
+  await resource.patch({ name: nodeNames[3] }, { type: 'application/merge-patch+json', body });
+}
