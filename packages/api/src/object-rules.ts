@@ -23,7 +23,7 @@ export function withMetadata<T extends KubeObject>(object: T, metadata: Partial<
 /** A new object has not begun to be deleted, whatever the client sent. */
 export function freshMetadata<T extends KubeObject>(object: T, generation: number | undefined): T {
   const { deletionTimestamp: _, deletionGracePeriodSeconds: _grace, selfLink: _link, ...kept } = object.metadata;
-  return { ...object, metadata: { ...kept, generation } };
+  return { ...object, metadata: { ...kept, generation: generation ?? kept.generation } };
 }
 
 /** Keeps the metadata that the server set and that the client left out; generation is the server's alone. */

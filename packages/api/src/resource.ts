@@ -72,6 +72,10 @@ export interface Strategy<T extends KubeObject = KubeObject> {
   readonly allowUnconditionalUpdate: boolean;
   /** An update of an absent object creates it. */
   readonly allowCreateOnUpdate: boolean;
+  /** Paths beside `spec` that a write to the status leaves unchanged. The writer does not become their owner. */
+  readonly statusKeeps?: readonly (readonly string[])[];
+  /** The same for a write to the object, beside `status`. */
+  readonly updateKeeps?: readonly (readonly string[])[];
   /** Objects expire this long after their last write. */
   readonly ttlSeconds: number | undefined;
   /** The default propagation policy of a delete. With `none`, every policy is ignored. */

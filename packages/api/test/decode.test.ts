@@ -113,8 +113,11 @@ void t.test('quantities and times are kept in canonical text', (t) => {
   const { metadata, status } = decodeBody(nodes, JSON.stringify(body), 'Strict').object;
   t.equal(metadata.creationTimestamp, '2026-01-02T01:04:05Z');
   t.strictSame(status?.capacity, { cpu: '2', memory: '1Gi' });
-  const lease = decodeBody(leases, '{"spec":{"renewTime":"2026-01-02T03:04:05.123456789Z"}}', 'Strict').object;
+  const lease = decodeBody(leases, '{"spec":{"renewTime":"2026-01-02T03:04:05.123456Z"}}', 'Strict').object;
   t.equal(lease.spec?.renewTime, '2026-01-02T03:04:05.123456Z');
+  t.throws(() => decodeBody(leases, '{"spec":{"renewTime":"2026-01-02T03:04:05Z"}}', 'Strict'), {
+    message: /cannot parse "Z" as ".000000"/u,
+  });
   t.throws(() => decodeBody(leases, '{"spec":{"renewTime":"now"}}', 'Strict'), { message: /parsing time "now"/u });
   t.throws(() => decodeBody(nodes, '{"status":{"capacity":{"cpu":"x"}}}', 'Strict'), {
     message: /quantities must match/u,

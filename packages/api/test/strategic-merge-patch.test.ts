@@ -188,3 +188,19 @@ void t.test('merging lists by key is merging maps, and items stand in the order 
   );
   t.end();
 });
+
+void t.test('items can be deleted from a list of scalars that does not merge', (t) => {
+  const spec = { containers: [{ name: 'a', args: ['x', 'y', 'z'] }] };
+  t.strictSame(patchPod(spec, { containers: [{ name: 'a', '$deleteFromPrimitiveList/args': ['y'] }] }), {
+    containers: [{ name: 'a', args: ['x', 'z'] }],
+  });
+  t.end();
+});
+
+void t.test('an order that contradicts the patch is rejected', (t) => {
+  const containers = [{ name: 'a' }, { name: 'b' }];
+  t.throws(() => patchPod({ containers }, { containers, '$setElementOrder/containers': containers.toReversed() }), {
+    message: /doesn't match \$setElementOrder list/u,
+  });
+  t.end();
+});

@@ -71,17 +71,19 @@ function bare(object: KubeObject): KubeObject {
 
 /** Returns the differences, as the managers of each version see them. */
 function comparisons(
-  { kind, live, resetFields }: TrackedWrite,
+  { kind, live, writer, resetFields }: TrackedWrite,
   object: KubeObject,
 ): (apiVersion: string) => Comparison | undefined {
-  const ignored = setOfPaths(resetFields);
   const known = new Map<string, Comparison | undefined>();
   return (apiVersion) => {
     if (known.has(apiVersion)) return known.get(apiVersion);
     const version = kind.resource.versions.find((one) => one.apiVersion === apiVersion);
     const shown = (one: KubeObject): KubeObject =>
       version && version !== kind ? version.fromStored(kind.toStored(one)) : one;
-    const all = version && compare(rootOf(version), live ? bare(shown(live)) : {}, bare(shown(object)));
+    const form = writer.operation === 'Apply' && version === kind ? 'applied' : 'decoded';
+    const all = version && compare(rootOf(version), live ? bare(shown(live)) : {}, bare(shown(object)), form);
+    // For a custom resource, Kubernetes knows the reset fields in the request's version only.
+    const ignored = kind.conversion && version !== kind ? emptySet : setOfPaths(resetFields);
     const left = all && {
       added: outside(all.added, ignored),
       modified: outside(all.modified, ignored),
@@ -120,11 +122,11 @@ export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: r
 }
 
 /** The `managedFields` to start from: those in the request, if any, or else the stored ones. */
-export function managersOfWrite(live: KubeObject | undefined, sent: KubeObject): readonly Manager[] {
-  const { managedFields = [] } = sent.metadata;
-  // A list with one empty entry is how a client clears them.
-  if (managedFields.length === 1 && Object.keys(managedFields[0] ?? {}).length === 0) return [];
-  const given = managersOf(sent) ?? [];
+export function managersOfWrite(live: KubeObject | undefined, sent: KubeObject | undefined): readonly Manager[] {
+  const managedFields = sent?.metadata.managedFields;
+  // A client clears them with an empty list, or one with an empty entry.
+  if (managedFields && managedFields.length <= 1 && Object.keys(managedFields[0] ?? {}).length === 0) return [];
+  const given = (sent && managersOf(sent)) ?? [];
   return given.length > 0 ? given : ((live && managersOf(live)) ?? []);
 }
 
@@ -168,7 +170,7 @@ export function applyConfiguration(write: TrackedWrite, { fields, force }: Confi
     live && writer.name === kubectl ? conflictsOutside(conflicts, lastAppliedFields(kind, bare(live))) : conflicts;
   if (foreign.length > 0 && !force) throw conflictOf(foreign);
   // The time is that of the manager's last change to the object: one that only shares fields has none.
-  const isUnchanged = live !== undefined && isSame(compare(place, bare(live), bare(result)));
+  const isUnchanged = live !== undefined && isSame(compare(place, bare(live), bare(result), 'applied'));
   const after: Manager = { ...writer, time: isUnchanged ? (last?.time ?? '') : writer.time, set: wanted };
   const renewed = writer.name === kubectl ? withLastApplied(result, fields) : result;
   return withManagers(renewed, [...left, after]);
@@ -181,12 +183,11 @@ function conflictsOutside(conflicts: readonly Manager[], allowed: FieldSet): rea
 }
 
 /** If the object has no managers, its existing fields go to the manager `before-first-apply`. */
-function managersBefore({ kind, live, resetFields }: TrackedWrite): readonly Manager[] {
+function managersBefore({ kind, live, writer: applier, resetFields }: TrackedWrite): readonly Manager[] {
   if (!live) return [];
   const managers = managersOf(live) ?? [];
   if (managers.length > 0) return managers;
-  const { apiVersion } = kind;
-  const writer: Writer = { name: beforeFirstApply, operation: 'Update', apiVersion, subresource: '', time: '' };
+  const writer: Writer = { ...applier, name: beforeFirstApply, operation: 'Update' };
   return managersOf(trackUpdate({ kind, live: undefined, writer, resetFields }, live, [])) ?? [];
 }
 
@@ -198,8 +199,7 @@ function conflictOf(conflicts: readonly Manager[]): Error {
   );
 }
 
-function managerText({ name, operation, apiVersion, subresource, time }: Manager): string {
+function managerText({ name, operation, apiVersion, subresource }: Manager): string {
   const who = `${JSON.stringify(name)}${subresource === '' ? '' : ` with subresource ${JSON.stringify(subresource)}`}`;
-  if (operation === 'Apply') return who;
-  return `${who} using ${apiVersion}${time === '' ? '' : ` at ${time}`}`;
+  return operation === 'Apply' ? who : `${who} using ${apiVersion}`;
 }

@@ -1,7 +1,7 @@
 /** Merges an applied configuration into an object, and removes the fields that it no longer names. */
 import { isRecord } from '@flotilla/base';
 import type { FieldSet } from './field-set.ts';
-import { type Place, partsOf, shapeOf } from './shape.ts';
+import { type Place, itemElement, partsOf, shapeOf } from './shape.ts';
 import { innerPlace } from './set-of-value.ts';
 
 /** The object with what the configuration says; lists and maps with owners of their own are merged, all else is replaced. */
@@ -10,27 +10,33 @@ export function merged(place: Place, live: unknown, configuration: unknown): unk
   const shape = shapeOf(place);
   const old = partsOf(shape, live);
   const given = partsOf(shape, configuration);
-  if (!old || !given) return configuration;
+  if (!old || !given || old.size + given.size === 0) return configuration;
   const mergedPart = (element: string): unknown => {
     const one = given.get(element) ?? old.get(element);
     return one && merged(one.place, old.get(element)?.value, given.get(element)?.value);
   };
-  if (Array.isArray(configuration)) return mergedOrder([...old.keys()], [...given.keys()]).map(mergedPart);
+  if (shape.type === 'set' || shape.type === 'items') {
+    const items: readonly unknown[] = Array.isArray(live) ? live : [];
+    const elements = items.map((item) => itemElement(shape, item) ?? '');
+    return mergedOrder(elements, [...given.keys()]).map((one) =>
+      typeof one === 'number' ? items[one] : mergedPart(one),
+    );
+  }
   const elements = new Set([...old.keys(), ...given.keys()]);
   return Object.fromEntries([...elements].map((element) => [element.slice(2), mergedPart(element)]));
 }
 
 /**
  * Items that both lists have stand in the order of the configuration; those of one list alone keep their place beside their
- * neighbours.
+ * neighbours. Returns the elements of the configuration's items, and the indexes of the others, which may be duplicates.
  *
  *     live a b c d, given c x a   ->   b c x a d
  */
-function mergedOrder(live: readonly string[], given: readonly string[]): readonly string[] {
+function mergedOrder(live: readonly string[], given: readonly string[]): readonly (string | number)[] {
   const inLive = new Set(live);
   const inGiven = new Set(given);
   const shared = given.filter((element) => inLive.has(element));
-  const order = new Set<string>();
+  const order = new Set<string | number>();
   let nextShared = 0;
   let l = 0;
   let g = 0;
@@ -46,8 +52,7 @@ function mergedOrder(live: readonly string[], given: readonly string[]): readonl
       takeGiven(own);
       l++;
     } else if (old !== undefined && !inGiven.has(old)) {
-      order.add(old);
-      l++;
+      order.add(l++);
     } else if (old !== undefined && own !== undefined && nextShared < shared.length && shared[nextShared] !== old) {
       // Skip a shared item: it is placed in the configuration's order, earlier or later.
       l++;
@@ -65,7 +70,10 @@ export function without(place: Place, value: unknown, set: FieldSet): unknown {
   const parts = partsOf(shape, value);
   if (!parts || set.children.size === 0) return value;
   const kept: [string, unknown][] = [];
-  for (const [element, inner] of parts) {
+  const entries = Array.isArray(value)
+    ? value.map((item: unknown) => [itemElement(shape, item) ?? '', { place, value: item }] as const)
+    : parts;
+  for (const [element, inner] of entries) {
     const child = set.children.get(element);
     if (child?.member) continue;
     const left = child ? without(innerPlace(shape, element) ?? inner.place, inner.value, child) : inner.value;

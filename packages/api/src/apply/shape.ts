@@ -65,14 +65,16 @@ function listShape(item: Place, { listType, mapKeys, patchStrategy, patchMergeKe
 /** One part of a value: the element that leads to it in a field set, its place, and what is there. */
 export interface Inner {
   readonly place: Place;
+  /** Null for duplicates. */
   readonly value: unknown;
+  /** The items of a list that have this key, if there are several, such as two variables of one name. */
+  readonly duplicates?: unknown[];
 }
 
 const none: ReadonlyMap<string, Inner> = new Map();
 
 /**
- * The parts of a value, by element; null has none. A list that holds two items with the same keys, or items without them, has no parts that
- * could be told apart: it counts as a leaf.
+ * The parts of a value, by element; null has none. A list with items that lack their keys counts as a leaf.
  * @returns undefined for a leaf.
  */
 export function partsOf(shape: Shape, value: unknown): ReadonlyMap<string, Inner> | undefined {
@@ -111,21 +113,29 @@ function itemsOf(
 ): Map<string, Inner> | undefined {
   const parts = new Map<string, Inner>();
   for (const value of items) {
-    const element = shape.type === 'set' ? `v:${JSON.stringify(value)}` : keyElement(shape, value);
-    if (element === undefined || parts.has(element)) return undefined;
-    parts.set(element, { place: shape.type === 'set' ? scalarPlace : shape.item, value });
+    const element = itemElement(shape, value);
+    if (element === undefined) return undefined;
+    const place = shape.type === 'set' ? scalarPlace : shape.item;
+    const known = parts.get(element);
+    if (known?.duplicates) known.duplicates.push(value);
+    else parts.set(element, known ? { place, value: null, duplicates: [known.value, value] } : { place, value });
   }
   return parts;
 }
 
-/** Keys that an item leaves out have their default, such as the protocol TCP of a port. */
+/** The element that leads to an item of a list. */
+export function itemElement(shape: Shape, item: unknown): string | undefined {
+  return shape.type === 'items' ? keyElement(shape, item) : `v:${JSON.stringify(item)}`;
+}
+
+/** Keys that an item leaves out have their default, such as the protocol TCP of a port, or else the zero value that Go writes. */
 export function keyElement({ keys, item }: Extract<Shape, { type: 'items' }>, value: unknown): string | undefined {
   const { schema } = item;
   if (!isRecord(value) || schema.type !== 'model') return undefined;
   const pairs: [string, unknown][] = [];
   for (const key of [...keys].sort()) {
     // A null key still counts as a key. Validation then reports the wrong type.
-    const given = value[key] ?? schema.fields[key]?.initial ?? value[key];
+    const given = value[key] ?? schema.fields[key]?.initial ?? schema.fields[key]?.unset ?? value[key];
     if (given !== undefined) pairs.push([key, given]);
   }
   return pairs.length === 0 ? undefined : `k:${JSON.stringify(Object.fromEntries(pairs))}`;

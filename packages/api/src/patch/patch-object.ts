@@ -6,6 +6,7 @@ import { invalid } from '../field-error.ts';
 import { parseJson } from '../schema/parse-json.ts';
 import type { Decoded } from '../schema/decode.ts';
 import { duplicateKeys } from '../schema/duplicate-keys.ts';
+import { inGoForm } from '../schema/go-form.ts';
 import { ApiError, badRequest, invalidObject, unsupportedMediaType } from '../status.ts';
 import { applyJsonPatch } from './json-patch.ts';
 import { applyMergePatch } from './merge-patch.ts';
@@ -51,7 +52,9 @@ function patched<T extends KubeObject>(
   patchType: MergeType,
   patch: unknown,
 ): unknown {
-  if (patchType === 'application/json-patch+json') return applyJsonPatch(current, patch);
+  // Its paths may lead through the empty structs that kube-apiserver has, as in `add /spec/containers/0/resources/limits`.
+  if (patchType === 'application/json-patch+json')
+    return applyJsonPatch(type.codec.isCompiled ? inGoForm(type.model, current) : current, patch);
   if (!isRecord(patch)) throw badRequest('error decoding patch: json: cannot unmarshal the patch into an object');
   if (patchType === 'application/merge-patch+json') return applyMergePatch(current, patch);
   return applyStrategicMergePatch(type.model, current, patch);

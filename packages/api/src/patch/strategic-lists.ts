@@ -48,6 +48,14 @@ function checkRepeats(items: readonly unknown[], mergeKey: string): void {
   }
 }
 
+/** @throws ApiError BadRequest unless the order names the patch's items, in the same sequence. */
+function checkOrder(keys: readonly unknown[], order: readonly unknown[]): void {
+  const matched = order.reduce<number>((count, key) => (key === keys[count] ? count + 1 : count), 0);
+  if (order.length === 0 || matched >= keys.length) return;
+  const [patched, wanted] = [keys, order].map((list) => JSON.stringify(list));
+  throw badRequest(`The order in patch list: ${patched} doesn't match $setElementOrder list: ${wanted}`);
+}
+
 /** Marks the place of an item that the patch deletes, until the merge is done. */
 const deletedItem = Symbol('deleted');
 
@@ -74,6 +82,7 @@ export function mergeObjectLists(target: readonly unknown[], patch: ObjectListPa
   }
   const left = merged.filter((item) => item !== deletedItem);
   const order = patch.order.map((item) => keyOf(item, mergeKey));
+  checkOrder(changes.map(mergeKeyOf), order);
   return ordered(left, { live: target, order, keyOf: mergeKeyOf });
 }
 
@@ -99,6 +108,7 @@ export function mergeScalarLists(
   target: readonly unknown[],
   { items, deleted, order }: ScalarListPatch,
 ): readonly unknown[] {
+  checkOrder(items, order);
   const gone = new Set(deleted);
   const kept = target.filter((item) => !gone.has(item));
   const merged = [...new Set([...kept, ...items])];

@@ -11,6 +11,7 @@
  *     containers: [{name: a, image: 2}, {name: c}]
  */
 import { type JsonObject, isRecord } from '@flotilla/base';
+import { entryOf } from '../object-rules.ts';
 import { badRequest } from '../status.ts';
 import type { Field, Model, Schema } from '../schema/schema.ts';
 import { isMarked, mergeObjectLists, mergeScalarLists } from './strategic-lists.ts';
@@ -87,12 +88,16 @@ function mergeList(
   const given = patch[key];
   const items = Array.isArray(given) ? given : [];
   const { patchStrategy = '', patchMergeKey } = field?.merging ?? {};
-  if (!patchStrategy.includes('merge')) return given === undefined ? target : withoutDirectives(items);
+  const deleted = listDirective(patch, `${deleteItemsPrefix}${key}`) ?? [];
+  if (!patchStrategy.includes('merge')) {
+    const gone = new Set(deleted);
+    return given === undefined ? target.filter((item) => !gone.has(item)) : withoutDirectives(items);
+  }
   const order = listDirective(patch, `${setOrderPrefix}${key}`);
   if (patchMergeKey === undefined) {
     return mergeScalarLists(target, {
       items,
-      deleted: listDirective(patch, `${deleteItemsPrefix}${key}`) ?? [],
+      deleted,
       order: order ?? items,
     });
   }
@@ -121,12 +126,11 @@ function mergeKey(
   { old, patch, key }: { readonly old: unknown; readonly patch: JsonObject; readonly key: string },
 ): unknown {
   const value = patch[key];
-  if (Array.isArray(old) && (Array.isArray(value) || value === undefined)) {
-    const fields = fieldsOf(schema);
-    return mergeList(old, patch, { key, field: Object.hasOwn(fields, key) ? fields[key] : undefined });
-  }
+  const field = entryOf(fieldsOf(schema), key);
+  if (Array.isArray(old) && (Array.isArray(value) || value === undefined)) return mergeList(old, patch, { key, field });
   if (value === undefined) return old;
-  if (isRecord(old) && isRecord(value)) return mergeObject(schemaOfKey(schema, key), old, value);
+  if (isRecord(old) && isRecord(value) && field?.merging.patchStrategy !== 'replace')
+    return mergeObject(schemaOfKey(schema, key), old, value);
   return isMarked(value) ? undefined : withoutDirectives(withoutMarked(value));
 }
 

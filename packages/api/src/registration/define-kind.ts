@@ -89,9 +89,11 @@ function withStatusOf<T extends KubeObject>(object: T, { status }: WithStatus): 
  * change.
  */
 function onlyStatusOf<T extends KubeObject>(object: T, old: T): T {
-  const { labels, annotations, finalizers, ownerReferences, managedFields, resourceVersion } = object.metadata;
+  const { generateName, labels, annotations, finalizers, ownerReferences, managedFields, resourceVersion } =
+    object.metadata;
   const metadata = {
     ...old.metadata,
+    generateName,
     labels,
     annotations,
     finalizers,

@@ -88,6 +88,12 @@ const objectMeta = modelOf('meta/v1', 'ObjectMeta');
 
 /** Like the metadata of a template, but it always has a name, which may be empty. */
 const namedMeta = lazyModel(objectMeta.name, () => {
-  const { name, ...others } = objectMeta.fields;
-  return { atomic: false, fields: { ...others, ...(name && { name: { ...name, filled: true } }) } };
+  const { name, managedFields, ...others } = objectMeta.fields;
+  const fields = {
+    ...others,
+    // A client clears the managers with an empty list.
+    ...(managedFields && { managedFields: { ...managedFields, keepsEmpty: true } }),
+    ...(name && { name: { ...name, filled: true } }),
+  };
+  return { atomic: false, fields };
 });

@@ -59,7 +59,7 @@ function decodeQuantity(value: unknown): string | undefined {
 
 const rfc3339 = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2})(\.\d+)?(?:Z|[+-]\d{2}:\d{2})$/u;
 
-/** Whole seconds in UTC, and the six digits after them. */
+/** Whole seconds in UTC, and the digits after them. */
 function parseTime(value: string, layout: string): { readonly seconds: string; readonly micros: string } {
   const match = rfc3339.exec(value);
   const instant = Date.parse(value);
@@ -68,7 +68,7 @@ function parseTime(value: string, layout: string): { readonly seconds: string; r
       `parsing time ${JSON.stringify(value)} as ${JSON.stringify(layout)}: cannot parse ${JSON.stringify(value)} as "2006"`,
     );
   const seconds = new Date(Math.floor(instant / 1000) * 1000).toISOString().slice(0, 19);
-  return { seconds, micros: (match[2] ?? '.').slice(1, 7).padEnd(6, '0') };
+  return { seconds, micros: (match[2] ?? '.').slice(1) };
 }
 
 /** Nearly every time is written so already. The 29th and later days are left to the calendar. */
@@ -82,7 +82,12 @@ function decodeTime(value: unknown): string | undefined {
 
 function decodeMicroTime(value: unknown): string | undefined {
   if (typeof value !== 'string') return undefined;
-  const { seconds, micros } = parseTime(value, '2006-01-02T15:04:05.000000Z07:00');
+  const layout = '2006-01-02T15:04:05.000000Z07:00';
+  const { seconds, micros } = parseTime(value, layout);
+  if (micros.length !== 6) {
+    const rest = JSON.stringify(value.slice(19));
+    throw undecodable(`parsing time ${JSON.stringify(value)} as "${layout}": cannot parse ${rest} as ".000000"`);
+  }
   return `${seconds}.${micros}Z`;
 }
 

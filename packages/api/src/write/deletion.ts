@@ -115,7 +115,8 @@ function shortened(object: KubeObject, graceSeconds: number, requested: number |
 
 function terminatingNamespace(object: KubeObject): KubeObject {
   const { status } = object as KubeObject & { readonly status?: object };
-  return { ...object, status: { ...status, phase: 'Terminating' } } as KubeObject;
+  const { deletionGracePeriodSeconds: _, ...metadata } = object.metadata;
+  return { ...object, metadata, status: { ...status, phase: 'Terminating' } } as KubeObject;
 }
 
 /** The garbage collector's finalizers follow from the propagation policy; all others stay. */

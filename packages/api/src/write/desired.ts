@@ -24,7 +24,8 @@ export function desiredBy(request: WriteRequest, part: ServedPart, dependencies:
   if (isApply(request)) return desiredByApply(request, part, dependencies);
   if (request.operation === 'patch') return desiredByPatch(request, part);
   const { decoded, body, fieldValidation, target } = request;
-  const object = decoded ?? addressed(accepted(decodeBody(part.type, body, fieldValidation), request), target);
+  const object =
+    decoded ?? addressed(named(accepted(decodeBody(part.type, body, fieldValidation), request), request), target);
   return () => object;
 }
 
@@ -34,8 +35,14 @@ function desiredByPatch(request: WriteRequest, { type, view, draft = view }: Ser
   return (stored) => {
     if (!stored) throw notFound(resourceOf(target), target.name);
     const patched = patchObject({ type, current: draft(stored), contentType, body, fieldValidation });
-    return addressed(accepted(patched, request), target);
+    return addressed(named(accepted(patched, request), request), target);
   };
+}
+
+/** @throws ApiError BadRequest if an update or a patch leaves the object without a name. */
+function named(object: KubeObject, { operation, target }: WriteRequest): KubeObject {
+  if (operation === 'create' || object.metadata.name) return object;
+  throw badRequest(`the name of the object (${target.name} based on URL) was undeterminable: name must be provided`);
 }
 
 /** Warns the caller about ignored fields. */
@@ -53,8 +60,7 @@ function desiredByApply(
   if (fieldManager === '') throw invalidOptions([missing('fieldManager', 'is required for apply patch')]);
   const fields = configurationOf(body);
   const { object } = decodeObject(type, fields);
-  const { managedFields = [] } = addressed(object, target).metadata;
-  if (managedFields.length > 0) throw badRequest('metadata.managedFields must be nil');
+  if (addressed(object, target).metadata.managedFields) throw badRequest('metadata.managedFields must be nil');
   const problem = typedProblem(rootOf(type), fields, { allowDuplicates: false });
   if (problem !== undefined) {
     if (!isRecord(fields) || fields['apiVersion'] === undefined) {
@@ -81,7 +87,7 @@ function desiredByApply(
   return (stored) => {
     const result = resultOn(stored);
     const applied = type.codec.complete?.(result) ?? decodeObject(type, result).object;
-    return addressed({ ...applied, metadata: withVersion(applied, object) }, target);
+    return addressed(named({ ...applied, metadata: withVersion(applied, object) }, request), target);
   };
 }
 

@@ -3,7 +3,7 @@ import { managersOfWrite, trackUpdate } from '../apply/managed-fields.ts';
 import type { Writer } from '../apply/managers.ts';
 import { rootOf } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
-import type { KubeObject } from '../object.ts';
+import type { KubeObject, Scale } from '../object.ts';
 import { applyPatchType } from '../patch/patch-object.ts';
 import { ApiError } from '../status.ts';
 import { timestamp } from '../units/time.ts';
@@ -20,19 +20,15 @@ export function writerOf(request: WriteRequest, nowMs: number): Writer {
   return { name, operation, apiVersion: target.kind.apiVersion, subresource, time: timestamp(nowMs) };
 }
 
-const resetByObject = [['status']];
-const resetByStatus = [['spec']];
-const resetByCustomStatus = [['spec'], ['metadata']];
-
 /** Returns the fields that a write to an endpoint can't change. */
 export function resetFieldsOf({ target, subresource }: WriteRequest): readonly (readonly string[])[] {
-  const { subresources } = target.kind.resource;
+  const { subresources, strategy } = target.kind.resource;
   const rules = subresources.find(({ name }) => name === subresource)?.part?.rules;
   if (typeof rules === 'object') return rules.keeps;
   const hasStatus = subresources.some(({ name }) => name === 'status');
   if (!hasStatus) return [];
-  if (subresource !== 'status') return resetByObject;
-  return target.kind.conversion ? resetByCustomStatus : resetByStatus;
+  if (subresource !== 'status') return [['status'], ...(strategy.updateKeeps ?? [])];
+  return [['spec'], ...(target.kind.conversion ? [['metadata']] : (strategy.statusKeeps ?? []))];
 }
 
 /**
@@ -56,7 +52,8 @@ export function managedFieldsAfter(
   if (isApply(request)) return sent.metadata.managedFields;
   const { kind } = request.target;
   const live = stored && kind.fromStored(stored);
-  const managers = managersOfWrite(live, sent);
+  // No write to a subresource can set them.
+  const managers = managersOfWrite(live, request.subresource === '' ? sent : undefined);
   // An object that was stored without managers gets some when it is first applied.
   if (live && managers.length === 0) return undefined;
   // An object whose values don't have the types of its schema can't give its fields to owners. Built-in kinds always have them.
@@ -66,7 +63,14 @@ export function managedFieldsAfter(
   if (isUntyped(object) || isUntyped(live)) return live?.metadata.managedFields;
   const write = { kind, live, writer: writerOf(request, nowMs), resetFields: resetFieldsOf(request) };
   try {
-    return trackUpdate(write, kind.fromStored(object), managers).metadata.managedFields;
+    const { managedFields } = trackUpdate(write, kind.fromStored(object), managers).metadata;
+    // A Scale leaves out 0 replicas, so Kubernetes sees the field removed: the next apply scales up again without a conflict.
+    const isScaledToZero = request.subresource === 'scale' && !(sent as Scale).spec.replicas;
+    if (!isScaledToZero) return managedFields;
+    const others = managedFields?.filter(
+      ({ manager, subresource }) => manager !== request.fieldManager || subresource !== 'scale',
+    );
+    return others?.length ? others : undefined;
   } catch (error) {
     // The conversion webhook has failed. An update in the stored version still works, such as the removal of a finalizer.
     if (error instanceof ApiError) return live?.metadata.managedFields;

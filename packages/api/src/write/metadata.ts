@@ -38,16 +38,16 @@ export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target, id
   return { ...rest, ...(kind.namespaced && { namespace }), ...identity };
 }
 
-/** The metadata of an object that replaces `old`: what identifies it and how it is being deleted stay. */
+/** The metadata of an object that replaces `old`: what identifies it stays. Validation rejects a change of how it is being deleted. */
 export function keptMetadata(metadata: NamedMeta, old: NamedMeta): NamedMeta {
-  const { selfLink: _selfLink, managedFields: _managedFields, deletionTimestamp: _, ...rest } = metadata;
-  const { uid, creationTimestamp, deletionTimestamp, deletionGracePeriodSeconds, resourceVersion, generateName } = old;
+  const { selfLink: _selfLink, managedFields: _managedFields, ...rest } = metadata;
+  const { uid, creationTimestamp, deletionTimestamp = rest.deletionTimestamp, resourceVersion } = old;
+  const { deletionGracePeriodSeconds = old.deletionGracePeriodSeconds } = rest;
   return {
     ...rest,
     uid,
     creationTimestamp,
     resourceVersion,
-    ...(generateName !== undefined && { generateName }),
     deletionTimestamp,
     deletionGracePeriodSeconds,
   };

@@ -15,12 +15,13 @@ import type { FieldValidation } from '../decode-body.ts';
 import type { FieldError } from '../field-error.ts';
 import type { KubeObject } from '../object.ts';
 import { generatedName } from '../random-name.ts';
-import { alreadyExists, conflict, invalidObject, methodNotAllowed, notFound } from '../status.ts';
+import { inStoredForm } from '../schema/go-form.ts';
+import { alreadyExists, badRequest, conflict, invalidObject, methodNotAllowed, notFound } from '../status.ts';
 import { timestamp } from '../units/time.ts';
 import { isOver } from './deletion.ts';
 import { type Desired, desiredBy } from './desired.ts';
 import { isApply, managedFieldsAfter } from './managed-fields-after.ts';
-import { checkVersion, keptMetadata, newMetadata, newUid, withDistinctOwners } from './metadata.ts';
+import { checkPreconditions, checkVersion, keptMetadata, newMetadata, newUid, withDistinctOwners } from './metadata.ts';
 import { type ServedPart, servedPart } from './served-part.ts';
 import { type Target, resourceOf } from './target.ts';
 
@@ -132,6 +133,7 @@ function replacement(
 ): Halves {
   const { target, operation, subresource } = request;
   const { resource } = target.kind;
+  const [storage] = resource.versions;
   const mayCreate =
     subresource === '' && (isApply(request) || (operation === 'update' && resource.strategy.allowCreateOnUpdate));
   const created = mayCreate ? creation(request, withoutVersion(target, desired), dependencies) : undefined;
@@ -146,8 +148,10 @@ function replacement(
       const sent = desired(stored);
       // An apply works on the newest version, unless it names a resourceVersion.
       if (!isApply(request) || sent.metadata.resourceVersion !== undefined) checkVersion(sent, stored, target, part);
+      else checkPreconditions({ uid: sent.metadata.uid }, stored, target);
       const nowMs = dependencies.clock.wallMs();
-      const object = defaulted(part.merged(sent, stored, timestamp(nowMs)));
+      const wanted = defaulted(part.merged(sent, stored, timestamp(nowMs)));
+      const object = storage?.codec.isCompiled ? inStoredForm(storage.model, wanted, stored) : wanted;
       const managedFields = part.isUnmanaged
         ? stored.metadata.managedFields
         : managedFieldsAfter(request, { stored, sent, object, nowMs });
@@ -208,7 +212,8 @@ function replacement(
 function withoutVersion(target: Target, desired: Desired): Desired {
   return (stored) => {
     const sent = desired(stored);
-    const { resourceVersion: _, uid = '', ...metadata } = sent.metadata;
+    const { resourceVersion = '', uid = '', ...metadata } = sent.metadata;
+    if (!/^\d*$/u.test(resourceVersion)) throw badRequest(`invalid resourceVersion ${JSON.stringify(resourceVersion)}`);
     if (uid === '') return { ...sent, metadata };
     const detail = `Precondition failed: UID in precondition: ${uid}, UID in object meta: `;
     throw conflict(resourceOf(target), target.name, detail);

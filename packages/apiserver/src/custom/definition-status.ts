@@ -139,7 +139,7 @@ async function writeStatus(
         subresource: 'status',
         body: JSON.stringify({ metadata: { uid, resourceVersion, ...(finalizers && { finalizers }) }, status }),
         contentType: 'application/merge-patch+json',
-        fieldManager: 'flotilla-apiserver',
+        fieldManager: 'kube-apiserver',
         force: false,
       },
       context,

@@ -7,6 +7,7 @@ import {
   type Kind,
   type KubeObject,
   type PriorityLevelConfiguration,
+  applyPatchType,
   deepEqual,
   flowSchemas,
   isReason,
@@ -106,6 +107,8 @@ function repairs<T extends Configured>(kind: Kind<T>, wanted: readonly T[], stor
   });
 }
 
+const danglingManager = 'api-priority-and-fairness-config-consumer-v1';
+
 /** A schema's status says whether its priority level exists. */
 function danglingMarks(
   schemas: readonly FlowSchema[],
@@ -118,7 +121,6 @@ function danglingMarks(
     const level = spec.priorityLevelConfiguration.name;
     const isFound = names.has(level);
     const wanted = isFound ? 'False' : 'True';
-    const others = (status?.conditions ?? []).filter(({ type }) => type !== 'Dangling');
     if (status?.conditions?.some((one) => one.type === 'Dangling' && one.status === wanted) === true) return [];
     const about = `This FlowSchema references the PriorityLevelConfiguration object named ${JSON.stringify(level)}`;
     const condition = {
@@ -128,6 +130,13 @@ function danglingMarks(
       reason: isFound ? 'Found' : 'NotFound',
       message: `${about} ${isFound ? 'and it exists' : 'but there is no such object'}`,
     };
-    return [patchOf({ kind, namespace: '', name }, { status: { conditions: [...others, condition] } }, 'status')];
+    const marked = {
+      apiVersion: kind.apiVersion,
+      kind: kind.kind,
+      metadata: { name },
+      status: { conditions: [condition] },
+    };
+    const applied = { contentType: applyPatchType, fieldManager: danglingManager, force: true };
+    return [{ ...patchOf({ kind, namespace: '', name }, marked, 'status'), ...applied }];
   });
 }

@@ -2,7 +2,7 @@
 import type { Target } from '@flotilla/api';
 import type { Write } from './request.ts';
 
-const own = { subresource: '', fieldManager: 'flotilla-apiserver', force: false } as const;
+const own = { subresource: '', fieldManager: 'kube-apiserver', force: false } as const;
 
 export function creationOf(target: Pick<Target, 'kind' | 'namespace'>, object: unknown): Write {
   return {

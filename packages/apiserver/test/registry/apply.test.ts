@@ -204,3 +204,42 @@ t.test('an applier that only shares fields gets no time', async (t) => {
     { manager: 'a', time: String },
   ]);
 });
+
+const withContainer = (name: string, fields: object) => ({
+  ...deployment(name),
+  spec: {
+    selector: { matchLabels: { app: name } },
+    template: { metadata: { labels: { app: name } }, spec: { containers: [{ name: 'c', image: 'i', ...fields }] } },
+  },
+});
+
+t.test('an apply leaves alone the items of a list that it does not name, also if two have one key', async (t) => {
+  const env = ['1', '2'].map((value) => ({ name: 'A', value }));
+  await client.create(deployments, withContainer('twice', { env }));
+  const { json } = await applyLater(`${deployments}/twice`, withContainer('twice', { env: [{ name: 'B' }] }));
+  t.match(json, { spec: { template: { spec: { containers: [{ env: [...env, { name: 'B' }] }] } } } });
+});
+
+t.test('the empty structs that Go clients send are no change, and JSON patches may lead through them', async (t) => {
+  const url = `${deployments}/go-form`;
+  const { json } = await client.create(deployments, withContainer('go-form', {}));
+  const { spec } = withContainer('go-form', { resources: {} });
+  t.strictSame((await client.patch(url, { spec }, 'application/merge-patch+json')).json, json);
+  const add = { op: 'add', path: '/spec/template/spec/containers/0/resources/limits', value: { cpu: '1' } };
+  t.match((await client.patch(url, [add], 'application/json-patch+json')).json, { metadata: { generation: 2 } });
+});
+
+t.test('nobody owns the replicas after a scale to 0, so an apply scales up again', async (t) => {
+  const url = `${deployments}/paused`;
+  const wanted = withContainer('paused', {});
+  const body = { ...wanted, spec: { ...wanted.spec, replicas: 2 } };
+  await applyLater(url, body);
+  await client.patch(`${url}/scale`, { spec: { replicas: 0 } }, 'application/merge-patch+json');
+  t.match((await applyLater(url, body)).json, { spec: { replicas: 2 } });
+});
+
+t.test('an apply that names another uid is rejected', async (t) => {
+  await apply('reborn', 'a', {});
+  const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'reborn', uid: 'other' } };
+  t.equal((await applyLater(`${configMaps}/reborn`, body)).code, 409);
+});

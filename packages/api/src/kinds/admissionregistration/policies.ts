@@ -244,7 +244,7 @@ export const validatingAdmissionPolicies = defineKind<ValidatingAdmissionPolicy>
   validate: validateValidating,
   validateStatusUpdate: statusErrors,
   raisesGeneration: changed('spec'),
-  strategy: { ...policiesShared.strategy, prepareForStatusUpdate: withOldMetadata },
+  strategy: { ...policiesShared.strategy, statusKeeps: [['metadata']], prepareForStatusUpdate: withOldMetadata },
 });
 
 export const mutatingAdmissionPolicies = defineKind<MutatingAdmissionPolicy>({

@@ -84,6 +84,7 @@ export const customResourceDefinitions = defineKind<Definition>({
     allowUnconditionalUpdate: false,
     prepareForCreate: (definition) => withStoredVersion(definition, undefined),
     prepareForUpdate: (definition, old) => withStoredVersion(definition, old.status),
+    statusKeeps: [['metadata']],
     prepareForStatusUpdate: (definition) =>
       definition.status?.storedVersions?.length ? definition : withStoredVersion(definition, definition.status),
     prepareForDelete: markedForDeletion,

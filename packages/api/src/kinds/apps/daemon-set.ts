@@ -123,7 +123,8 @@ export const daemonSets = defineKind<DaemonSet>({
     ...templateColumns<DaemonSet>(),
   ],
   defaults: (object) => ({
-    ...object,
+    // Kubernetes adds the annotation before it records the managers, so the writer owns it. The strategy sets its value.
+    ...(object.metadata.annotations?.[templateGeneration] === undefined ? withTemplateGeneration(object, 0) : object),
     spec: {
       ...withDefaults({ revisionHistoryLimit: 10 }, object.spec),
       updateStrategy: defaultStrategy(object.spec.updateStrategy ?? {}),

@@ -113,6 +113,7 @@ export const deployments = defineKind<Deployment>({
   raisesGeneration: (object, old) =>
     !deepEqual(object.spec, old.spec) || !deepEqual(object.metadata.annotations, old.metadata.annotations),
   strategy: {
+    statusKeeps: [['metadata', 'labels']],
     prepareForStatusUpdate: (object, { metadata }) => ({
       ...object,
       metadata: { ...object.metadata, labels: metadata.labels },

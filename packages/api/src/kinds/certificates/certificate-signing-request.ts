@@ -139,5 +139,10 @@ export const certificateSigningRequests = defineKind<CertificateSigningRequest>(
   validate: validateRequest,
   validateUpdate: () => [],
   validateStatusUpdate: (object, old) => statusErrors(object, old, 'status'),
-  strategy: { prepareForUpdate: (object, { spec }) => ({ ...object, spec }), prepareForStatusUpdate: signedStatus },
+  strategy: {
+    updateKeeps: [['spec']],
+    statusKeeps: [['status', 'conditions']],
+    prepareForUpdate: (object, { spec }) => ({ ...object, spec }),
+    prepareForStatusUpdate: signedStatus,
+  },
 });

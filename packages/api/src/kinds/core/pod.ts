@@ -148,6 +148,7 @@ export const pods = defineKind<Pod>({
     deleteAnswer: 'object',
     prepareForCreate: (object) => ({ ...withAppArmorFields(withSelectedLabels(object)), status: firstStatus(object) }),
     // A status write, such as a kubelet's, cannot change owner references.
+    statusKeeps: [['metadata', 'ownerReferences']],
     prepareForStatusUpdate: (object, { metadata, status }) => ({
       ...object,
       metadata: { ...object.metadata, ownerReferences: metadata.ownerReferences },

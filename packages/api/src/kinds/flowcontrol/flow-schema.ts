@@ -176,5 +176,5 @@ export const flowSchemas = defineKind<v1.FlowSchema>({
   validate: validateSchema,
   validateStatusUpdate: ({ status }) => flowConditionErrors(status?.conditions),
   raisesGeneration: changed('spec'),
-  strategy: { prepareForStatusUpdate: withOldMetadata },
+  strategy: { statusKeeps: [['metadata']], prepareForStatusUpdate: withOldMetadata },
 });

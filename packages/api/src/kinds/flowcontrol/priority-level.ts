@@ -148,5 +148,5 @@ export const priorityLevelConfigurations = defineKind<Level>({
   validate: validateLevel,
   validateStatusUpdate: ({ status }) => flowConditionErrors(status?.conditions),
   raisesGeneration: changed('spec'),
-  strategy: { prepareForStatusUpdate: withOldMetadata },
+  strategy: { statusKeeps: [['metadata']], prepareForStatusUpdate: withOldMetadata },
 });

@@ -97,5 +97,5 @@ export const serviceCidrs = defineKind<ServiceCIDR>({
   ],
   validate: rangesErrors,
   validateUpdate: rangeChangeErrors,
-  strategy: { prepareForStatusUpdate: withOldMetadata },
+  strategy: { statusKeeps: [['metadata']], prepareForStatusUpdate: withOldMetadata },
 });

@@ -40,6 +40,7 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   validateUpdate: (object, old) => immutable('spec', object.spec, old.spec),
   validateStatusUpdate: claimStatusErrors,
   strategy: {
+    statusKeeps: [['metadata']],
     prepareForStatusUpdate: (object, old) => withOldMetadata(preparedStatus(object, old), old),
     deleteAnswer: 'object',
   },

@@ -231,7 +231,12 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
   validate: validateAttachment,
   validateUpdate: (object, old) => [...validateAttachment(object), ...immutable('spec', object.spec, old.spec)],
   validateStatusUpdate: validateAttachmentStatus,
-  strategy: { prepareForStatusUpdate: withOldMetadata, allowUnconditionalUpdate: false, deleteAnswer: 'object' },
+  strategy: {
+    statusKeeps: [['metadata']],
+    prepareForStatusUpdate: withOldMetadata,
+    allowUnconditionalUpdate: false,
+    deleteAnswer: 'object',
+  },
 });
 
 function validateCapacity({ storageClassName, nodeTopology, capacity }: CSIStorageCapacity): readonly FieldError[] {

@@ -1,0 +1,61 @@
+/**
+ * An object as Go's encoder writes it has fields that we store only if they were sent: `resources: {}`, `lastProbeTime: null`. Both forms
+ * mean the same, and clients send either.
+ */
+import { isRecord } from '@flotilla/base';
+import { deepEqual } from '../object-rules.ts';
+import type { Field, Model, Schema } from './schema.ts';
+
+const writtenFields = new WeakMap<Model['fields'], readonly (readonly [string, Field])[]>();
+
+/** The fields that Go always writes, if only with their zero value. */
+export function alwaysWritten(fields: Model['fields']): readonly (readonly [string, Field])[] {
+  const found = writtenFields.get(fields) ?? Object.entries(fields).filter(([, { unset }]) => unset !== undefined);
+  writtenFields.set(fields, found);
+  return found;
+}
+
+/** Returns a decoded value with the fields that Go always writes. */
+export function inGoForm(schema: Schema, value: unknown): unknown {
+  if (schema.type === 'list' && Array.isArray(value)) return value.map((item) => inGoForm(schema.items, item));
+  if (!isRecord(value) || (schema.type !== 'model' && schema.type !== 'map')) return value;
+  const entries = Object.entries(value);
+  if (schema.type === 'map')
+    return Object.fromEntries(entries.map(([key, inner]) => [key, inGoForm(schema.values, inner)]));
+  const { fields } = schema;
+  const absent = alwaysWritten(fields).filter(([key]) => value[key] === undefined);
+  return Object.fromEntries(
+    [...entries, ...absent.map(([key, { unset }]) => [key, unset] as const)].map(([key, inner]) => {
+      const field = Object.hasOwn(fields, key) ? fields[key] : undefined;
+      if (!field) return [key, inner];
+      // Protobuf, in which kube-apiserver stores objects, has no empty lists.
+      const isNil = field.unset !== undefined && Array.isArray(inner) && inner.length === 0;
+      return [key, isNil ? null : inGoForm(field.schema, inner)];
+    }),
+  );
+}
+
+/**
+ * Returns `value` with each empty struct present or absent as it is in `stored`. Otherwise a Go client that writes back what it has read
+ * would raise the generation, roll out a template, or break the rule of an immutable field.
+ */
+export function inStoredForm<T>(schema: Schema, value: T, stored: unknown): T {
+  if (deepEqual(value, stored)) return value;
+  if (schema.type === 'list' && Array.isArray(value) && Array.isArray(stored))
+    return value.map((item: unknown, index) => inStoredForm(schema.items, item, stored[index])) as T;
+  if (schema.type !== 'model' || !isRecord(value) || !isRecord(stored)) return value;
+  const result: Record<string, unknown> = { ...value };
+  for (const [key, field] of Object.entries(schema.fields)) {
+    const [now, before] = [value[key], stored[key]];
+    if (now !== undefined && before !== undefined) result[key] = inStoredForm(field.schema, now, before);
+    else if (before !== undefined && isEmptyStruct(field, before)) result[key] = before;
+    else if (now !== undefined && isEmptyStruct(field, now)) delete result[key];
+  }
+  return result as T;
+}
+
+/** A quantity is a struct in Go too. */
+function isEmptyStruct({ schema, unset }: Field, value: unknown): boolean {
+  if (unset === undefined || (schema.type !== 'model' && schema.type !== 'quantity')) return false;
+  return deepEqual(inGoForm(schema, value), inGoForm(schema, unset));
+}
