@@ -15,19 +15,19 @@ const casesAtOnce = 3;
 
 export interface Selection {
   readonly seeds: readonly Seed[];
-  /** The index of the only case. */
-  readonly only?: number | undefined;
+  /** The indexes of the only cases. */
+  readonly only?: readonly number[] | undefined;
 }
 
-/** Without end, unless one case is selected. */
+/** Without end, unless cases are selected. */
 export async function* realCases(
   t: Teardown,
-  seed: number,
-  { seeds, only }: Selection,
+  { seed, seeds, only, writes = 24 }: Selection & { readonly seed: number; readonly writes?: number },
 ): AsyncGenerator<Case, void, void> {
   const send = await startRealServer(t, seeds);
-  const source = { seed, seeds, send, published: await publishedBy(send, seeds) };
-  if (only !== undefined) return yield await drawCase(source, only);
+  const source = { seed, seeds, writes, send, published: await publishedBy(send, seeds) };
+  for (const index of only ?? []) yield await drawCase(source, index);
+  if (only) return;
   const running: Promise<Case>[] = [];
   try {
     for (let index = 0; ; index++) {
@@ -59,8 +59,7 @@ export async function* recordedCases(file: string, { seeds, only }: Selection): 
   const kinds = new Set(seeds.map(({ object }) => object.kind));
   for await (const line of createInterface({ input: createReadStream(file).pipe(createGunzip()) })) {
     const [kind = '', index] = line.split(' ', 2);
-    if (!kinds.has(kind) || (only !== undefined && Number(index) !== only)) continue;
+    if (!kinds.has(kind) || only?.includes(Number(index)) === false) continue;
     yield JSON.parse(line.slice(line.indexOf('{'))) as Case;
-    if (only !== undefined) return;
   }
 }

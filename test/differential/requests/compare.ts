@@ -1,5 +1,5 @@
 /** The differences between two answers to one request. Each has a signature, which is the same wherever its cause is. */
-import { type Schema, builtinKinds, deepEqual, inOrder } from '@flotilla/api';
+import { type Schema, builtinKinds, deepEqual, inOrder, scaleModel } from '@flotilla/api';
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { masked, maskedText } from './chosen-values.ts';
 import { valueAt } from './edits.ts';
@@ -109,7 +109,8 @@ function causesOf({ body }: Answer): readonly string[] {
 
 function compareObjects(real: JsonObject, ours: JsonObject): readonly Difference[] {
   const [a, b] = [real, ours].map((body) => {
-    const model = builtinKinds.byType({ apiVersion: textOf(body['apiVersion']), kind: textOf(body['kind']) })?.model;
+    const type = { apiVersion: textOf(body['apiVersion']), kind: textOf(body['kind']) };
+    const model = type.kind === 'Scale' ? scaleModel : builtinKinds.byType(type)?.model;
     const { metadata = {}, ...object } = masked(body);
     const {
       managedFields = [],
@@ -118,33 +119,40 @@ function compareObjects(real: JsonObject, ours: JsonObject): readonly Difference
     } = metadata as { managedFields?: readonly JsonObject[]; name?: string };
     return {
       object: asGoReads(model, { ...object, metadata: { ...others, ...(name && { name }) } }),
-      managers: byManager(managedFields),
+      managers: ownedPaths(managedFields),
     };
-  });
-  const managers = [...leafDifferences(a?.managers, b?.managers, '')].map((difference): Difference => {
-    const { path, real, ours } = difference;
-    const place = path
-      .replace(/^\.[^|]*\|/u, '')
-      .replace(/\.k:\{.*?\}|\.v:".*?"/gu, '[]')
-      .replaceAll('f:', '');
-    return { aspect: 'managers', place: `${sideOf(difference)} ${generalized(place)}`, real: { [path]: real }, ours };
   });
   const fields = [...leafDifferences(a?.object, b?.object, '')].map((difference): Difference => {
     const { path, real, ours } = difference;
     return { aspect: 'object', place: `${sideOf(difference)} ${generalized(path)}`, real, ours };
   });
   // Other fields have other managers.
-  return fields.length > 0 ? fields : managers;
+  return fields.length > 0 ? fields : compareManagers(a?.managers ?? [], b?.managers ?? []);
 }
 
-/** The order of entries follows from their times, which differ. */
-function byManager(entries: readonly JsonObject[]): JsonObject {
-  return Object.fromEntries(
-    entries.map(({ manager, operation, subresource = 'object', apiVersion, fieldsV1, time }) => [
-      `${textOf(manager)} ${textOf(apiVersion)}|${textOf(operation)}/${textOf(subresource)}`,
-      { ...(fieldsV1 as JsonObject), time },
-    ]),
-  );
+/** Each owned field as `manager apiVersion|Update/object.spec.replicas`. The order of entries follows from their times, which differ. */
+function ownedPaths(entries: readonly JsonObject[]): readonly string[] {
+  const pathsIn = (fields: unknown, path: string): readonly string[] => {
+    const inner = Object.entries(fields ?? {});
+    if (inner.length === 0) return [path];
+    return inner.flatMap(([step, set]) =>
+      step === '.' ? [path] : pathsIn(set, `${path}.${step.replace(/^f:/u, '')}`),
+    );
+  };
+  return entries.flatMap(({ manager, operation, subresource = 'object', apiVersion, fieldsV1, time }) => {
+    const writer = `${textOf(manager)} ${textOf(apiVersion)}|${textOf(operation)}/${textOf(subresource)}`;
+    return [...pathsIn(fieldsV1, writer), ...(time === undefined ? [] : [`${writer} time`])];
+  });
+}
+
+/** Reports the first field that only one side has: the others mostly have the same cause. */
+function compareManagers(realPaths: readonly string[], ourPaths: readonly string[]): readonly Difference[] {
+  const [realSet, ourSet] = [new Set(realPaths), new Set(ourPaths)];
+  const [real, ours] = [realPaths.filter((path) => !ourSet.has(path)), ourPaths.filter((path) => !realSet.has(path))];
+  const first = real[0] ?? ours[0];
+  if (first === undefined) return [];
+  const path = first.replace(/^[^|]*\|/u, '').replace(/\.k:\{.*?\}|\.v:".*?"/gu, '[]');
+  return [{ aspect: 'managers', place: `${real.length > 0 ? 'lacks' : 'adds'} ${generalized(path)}`, real, ours }];
 }
 
 /** Leaves out the fields that a Go client can't tell from absent ones: nulls, and the zero values of fields that are no pointers. */
@@ -156,8 +164,9 @@ function asGoReads(schema: Schema | undefined, value: unknown): unknown {
     const field = schema.fields[key];
     const read = asGoReads(field?.schema, inner);
     const isCollection = field?.schema.type === 'list' || field?.schema.type === 'map';
-    const isEmpty = typeof read === 'object' && Object.keys(read ?? {}).length === 0;
-    return read === null || deepEqual(read, field?.unset) || (isCollection && isEmpty) ? [] : [[key, read]];
+    const isEmpty = isCollection && Object.keys(read ?? {}).length === 0;
+    const isZero = deepEqual(read, field?.unset) || (field?.isLeftOutEmpty === true && !read);
+    return read === null || isZero || isEmpty ? [] : [[key, read]];
   });
   return Object.fromEntries(entries);
 }

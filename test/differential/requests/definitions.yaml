@@ -50,7 +50,7 @@ spec:
                   x-kubernetes-validations: [{ rule: 'self.all(key, self[key] >= 0)' }]
                 tags: { type: array, x-kubernetes-list-type: set, items: { type: string, pattern: '^[a-z]+$' } }
                 args: { type: array, nullable: true, items: { type: string } }
-                owner:
+                owner: &owner
                   type: object
                   x-kubernetes-map-type: atomic
                   properties: { name: { type: string, minLength: 1 }, kind: { type: string, default: User } }
@@ -79,6 +79,7 @@ spec:
                     type: object
                     required: [type]
                     properties: { type: { type: string }, status: { type: string } }
+    # The same fields with other rules and defaults, as the conversion strategy None requires.
     - name: v2
       served: true
       storage: false
@@ -91,10 +92,18 @@ spec:
               type: object
               properties:
                 replicas: *replicas
+                max: { type: integer }
+                id:
+                  { type: string, maxLength: 20, x-kubernetes-validations: [{ rule: self == 'a' || isQuantity(self) }] }
+                mode: { type: string }
+                port: { x-kubernetes-int-or-string: true }
+                timeout: { type: string }
                 selector: *selector
-                ports: *ports
+                limits: { type: object, additionalProperties: { type: integer } }
                 tags: { type: array, x-kubernetes-list-type: set, items: { type: string } }
-                size: { type: string, maxLength: 20, x-kubernetes-validations: [{ rule: isQuantity(self) }] }
+                args: { type: array, nullable: true, items: { type: string } }
+                owner: *owner
+                ports: *ports
             status: *status
 ---
 apiVersion: apiextensions.k8s.io/v1

@@ -4,12 +4,18 @@
  */
 import { type JsonObject, seededRandomness } from '@flotilla/base';
 import { type Dice, type Published, diceOf, editDrawer } from './draw-edits.ts';
-import { type Edit, directives, editText, edited, jsonPatch, mergePatch, valueAt } from './edits.ts';
+import {
+  type Edit,
+  directives,
+  editText,
+  edited,
+  hasEmptyCollection,
+  jsonPatch,
+  mergePatch,
+  valueAt,
+} from './edits.ts';
 import { type Case, type Exchange, type Request, type Send, hangUp, isStored, isSuccess } from './exchange.ts';
 import type { Seed, Version } from './seeds.ts';
-
-const creates = 8;
-const writes = 24;
 
 const contentTypes = {
   'json patch': 'application/json-patch+json',
@@ -65,8 +71,11 @@ function requestOf(write: Write, { name, dice }: { readonly name: string; readon
   return { method: 'PATCH', path, contentType: contentTypes[verb], body: bodies[verb]() };
 }
 
-function titleOf({ verb, subresource, manager, edits }: Write): string {
-  const head = [verb, subresource, verb === 'apply' && `by ${manager}`].filter(Boolean).join(' ');
+function titleOf(write: Write): string {
+  const { verb, subresource, manager, edits, version } = write;
+  const hasEmpty = hasEmptyCollection(version.model, resultOf(write));
+  const words = [verb, subresource, verb === 'apply' && `by ${manager}`, hasEmpty && 'with an empty collection'];
+  const head = words.filter(Boolean).join(' ');
   return edits.length === 0 ? head : `${head}: ${edits.map(editText).join('; ')}`;
 }
 
@@ -77,11 +86,13 @@ const movesObject = ({ path: [first, second] }: Edit): boolean =>
 export interface CaseSource {
   readonly seed: number;
   readonly seeds: readonly Seed[];
+  /** The updates, patches and applies in a case. It has a third as many creates. */
+  readonly writes: number;
   readonly published: Published;
   readonly send: Send;
 }
 
-export async function drawCase({ seed, seeds, published, send }: CaseSource, index: number): Promise<Case> {
+export async function drawCase({ seed, seeds, writes, published, send }: CaseSource, index: number): Promise<Case> {
   const dice = diceOf(seededRandomness(Math.imul(seed, 0x9e3779b1) ^ Math.imul(index + 1, 0x85ebca6b)));
   const { chance, pick } = dice;
   const drawEdit = editDrawer(dice, published);
@@ -119,8 +130,8 @@ export async function drawCase({ seed, seeds, published, send }: CaseSource, ind
     return edits;
   }
 
-  const get = (): Promise<Exchange> =>
-    ask({ title: 'get', request: { method: 'GET', path: `${own.path}/${name}` }, isDryRun: false });
+  const get = (title: string): Promise<Exchange> =>
+    ask({ title, request: { method: 'GET', path: `${own.path}/${name}` }, isDryRun: false });
 
   function create(edits: readonly Edit[], isDryRun: boolean): Promise<void> {
     const verb = life !== 'review' && chance(0.35) ? 'apply' : 'create';
@@ -133,12 +144,12 @@ export async function drawCase({ seed, seeds, published, send }: CaseSource, ind
     const edits = [{ path: ['spec', 'replicas'], value: pick([-1, 0, 1, 3]) }];
     const base = { kind: 'Scale', metadata: { name } };
     await write({ verb, version, subresource: 'scale', manager, base, edits, isDryRun: false });
-    await get();
+    await get('get after scale');
   }
 
   function change(current: JsonObject): Promise<void> {
-    const subresource = subresources.length > 0 && chance(0.35) ? pick(subresources) : '';
-    if (subresource === 'scale') return scale();
+    const parts = subresources.filter((one) => one !== 'scale');
+    const subresource = parts.length > 0 && chance(0.3) ? pick(parts) : '';
     const verb = pick(['update', 'update', 'json patch', 'merge patch', 'strategic patch', 'apply', 'apply'] as const);
     const [version, manager] = [pick(versions), pick(['one', 'one', 'two', 'kubectl'])];
     const focus = subresource === 'status' || subresource === 'approval' ? 'status' : undefined;
@@ -150,12 +161,12 @@ export async function drawCase({ seed, seeds, published, send }: CaseSource, ind
     return write({ verb, version, subresource, manager, base, edits, isDryRun: chance(0.7) });
   }
 
-  for (let left = creates; left > 0; left--) await create(drawEdits(own, object), true);
+  for (let left = writes / 3; left > 0; left--) await create(drawEdits(own, object), true);
   if (life === 'own' && chance(0.4)) await create(drawEdits(own, object), false);
   if (life === 'own' && !stored) await create([], false);
   if (life === 'standing') {
     name = nameOf(chosen.object);
-    await get();
+    await get('get');
   }
   if (stored && status !== undefined && subresources.includes('status') && chance(0.7)) {
     const edits = [{ path: ['status'], value: status }];
@@ -163,6 +174,8 @@ export async function drawCase({ seed, seeds, published, send }: CaseSource, ind
     await write({ ...common, verb: 'merge patch', base: {}, edits });
   }
   for (let left = writes; left > 0 && stored; left--) await change(stored);
+  // It comes last, because the managers mostly differ after it: see docs/divergence.md.
+  if (stored && subresources.includes('scale') && chance(0.5)) await scale();
   if (life === 'own') {
     const body = pick([{}, { propagationPolicy: pick(['Orphan', 'Foreground']) }, { gracePeriodSeconds: 0 }]);
     const request = { method: 'DELETE', path: `${own.path}/${name}`, body } as const;

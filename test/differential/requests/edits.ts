@@ -28,6 +28,17 @@ export function editText({ path, value }: Edit): string {
   return `${place} = ${JSON.stringify(value).replace(/a{64,}/gu, ({ length }) => `a×${length}`)}`;
 }
 
+/** Go tells an empty list or map from an absent one, and our objects do not. */
+export function hasEmptyCollection(schema: Schema | undefined, value: unknown): boolean {
+  if (schema?.type === 'bytes') return value === '';
+  if (typeof value !== 'object' || value === null) return false;
+  const entries = Object.entries(value);
+  if (schema?.type === 'model')
+    return entries.some(([key, inner]) => hasEmptyCollection(schema.fields[key]?.schema, inner));
+  const parts = schema?.type === 'list' ? schema.items : schema?.type === 'map' ? schema.values : undefined;
+  return parts !== undefined && (entries.length === 0 || entries.some(([, inner]) => hasEmptyCollection(parts, inner)));
+}
+
 export function jsonPatch(edits: readonly Edit[]): readonly JsonObject[] {
   return edits.map(({ path, value }) => {
     const pointer = path.map((step) => `/${String(step).replaceAll('/', '~1')}`).join('');

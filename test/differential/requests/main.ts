@@ -20,10 +20,11 @@ function wholeNumber(name: string): number | undefined {
   return /^\d+$/u.test(text) ? Number(text) : fail(`${name} must be a whole number, not "${text}"`);
 }
 
-const { KINDS, RECORD, REPLAY, SHOW } = process.env;
+const { CASE, KINDS, RECORD, REPLAY, SHOW } = process.env;
 const seed = wholeNumber('SEED') ?? randomInt(2, 1_000_000);
 const requests = wholeNumber('REQUESTS') ?? (REPLAY ? Infinity : 10_000);
-const only = wholeNumber('CASE');
+if (CASE && !/^\d+(?:,\d+)*$/u.test(CASE)) fail(`CASE must be a list of numbers, not "${CASE}"`);
+const only = CASE ? CASE.split(',').map(Number) : undefined;
 const seeds = allSeeds.filter(
   ({ object }) => !KINDS || new RegExp(`^(?:${KINDS.replaceAll(',', '|')})$`, 'u').test(object.kind),
 );
@@ -46,7 +47,7 @@ const endSteps: EndStep[] = [];
 const t = { teardown: (step: EndStep) => void endSteps.unshift(step) };
 try {
   if (!REPLAY) console.log(`SEED=${seed}`);
-  const cases = REPLAY ? recordedCases(REPLAY, { seeds, only }) : realCases(t, seed, { seeds, only });
+  const cases = REPLAY ? recordedCases(REPLAY, { seeds, only }) : realCases(t, { seed, seeds, only });
   if (RECORD) {
     await record(cases, RECORD, requests);
   } else {
@@ -55,7 +56,7 @@ try {
       requests,
       send: await startOurServer(t, seeds),
       onCase(compared, { requests: done, failed }) {
-        if (only !== undefined) printCase(compared);
+        if (only?.length === 1) printCase(compared);
         else if (process.stderr.isTTY) process.stderr.write(`${done} requests, ${failed} differ\r`);
       },
     });

@@ -216,6 +216,6 @@ template:
 ---
 {apiVersion: c.example/v1, kind: Widget, metadata: {name: s, labels: {a: b}}, spec: {replicas: 2, max: 5, id: a, mode: Fast, port: 80, selector: {a: b}, limits: {a: 1}, tags: [a, b], args: [a], ports: [{name: a, port: 1}, {name: b, port: 2, protocol: UDP}], owner: {name: a}, timeout: 5s}, status: {replicas: 1, conditions: [{type: A, status: "True"}]}}
 ---
-{apiVersion: c.example/v2, kind: Widget, metadata: {name: s}, spec: {replicas: 1, selector: {a: b}, ports: [{name: a, port: 1}], size: 1Gi}, status: {replicas: 1}}
+{apiVersion: c.example/v2, kind: Widget, metadata: {name: s}, spec: {replicas: 1, selector: {a: b}, ports: [{name: a, port: 1}], id: 1Gi}, status: {replicas: 1}}
 ---
 {apiVersion: c.example/v1, kind: Gadget, metadata: {name: s}, spec: {free: {a: {b: [1, {c: d}]}}, note: a, ratio: 0.5, template: {apiVersion: v1, kind: Pod, metadata: {name: a, labels: {a: b}}, spec: {a: b}}, groups: {a: {members: [a]}}}, status: {phase: a}}
