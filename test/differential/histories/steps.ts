@@ -1,4 +1,4 @@
-/** What a user, or a kubelet, does in one step of a history. */
+/** The steps of a history: the actions of a user or a kubelet. */
 import { type KubeObject, type Pod, isFinished, isTerminating, nodes, pods, timestamp } from '@flotilla/api';
 import { type ApiClient, type ResourceType, evictPod } from '@flotilla/api-client';
 

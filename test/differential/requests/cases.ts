@@ -1,4 +1,4 @@
-/** Where cases come from: the real server, or a recording of its answers. */
+/** The source of cases: the real server, or a recording of its answers. */
 import { once } from 'node:events';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { createInterface } from 'node:readline';

@@ -7,7 +7,7 @@ import { type Randomness, isRecord } from '@flotilla/base';
 import type { Edit, Path } from './edits.ts';
 import { seeds } from './seeds.ts';
 
-/** What the real server publishes about a field. */
+/** The schema that the real server publishes for a field. */
 export interface Published {
   has(model: Model, field: string): boolean;
   choices(model: Model, field: string): readonly string[];

@@ -19,7 +19,7 @@ export interface Answer {
 }
 
 export interface Exchange {
-  /** What the request does, for people: `update status: .status.phase = "Bogus"`. */
+  /** A description of the request, for people: `update status: .status.phase = "Bogus"`. */
   readonly title: string;
   readonly request: Request;
   readonly isDryRun: boolean;

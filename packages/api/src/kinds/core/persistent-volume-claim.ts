@@ -115,7 +115,7 @@ const resizeStates = [
   'NodeResizePending',
 ];
 
-/** Of Kubernetes' own resources, a claim has only storage. */
+/** Storage is the only standard resource of a claim. */
 function resourceErrors(field: string, name: string): readonly FieldError[] {
   const malformed = invalidAll(field, name, qualifiedNameProblems(name));
   if (malformed.length > 0 || name === 'storage' || !isNative(name)) return malformed;
