@@ -3,7 +3,7 @@
  * itself, beside what is in it; one that changed does not.
  */
 import { deepEqual } from '../object-rules.ts';
-import { alwaysWritten, inGoForm } from '../schema/go-form.ts';
+import { alwaysWritten, inGoForm } from '../go-form.ts';
 import type { Field } from '../schema/schema.ts';
 import { type FieldSet, emptySet, isEmptySet, memberAlone, setOf } from './field-set.ts';
 import { type Inner, type Place, type Shape, partsOf, shapeOf } from './shape.ts';

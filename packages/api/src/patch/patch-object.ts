@@ -6,7 +6,7 @@ import { invalid } from '../field-error.ts';
 import { parseJson } from '../schema/parse-json.ts';
 import type { Decoded } from '../schema/decode.ts';
 import { duplicateKeys } from '../schema/duplicate-keys.ts';
-import { inGoForm } from '../schema/go-form.ts';
+import { inGoForm } from '../go-form.ts';
 import { ApiError, badRequest, invalidObject, unsupportedMediaType } from '../status.ts';
 import { applyJsonPatch } from './json-patch.ts';
 import { applyMergePatch } from './merge-patch.ts';

@@ -15,7 +15,7 @@ import type { FieldValidation } from '../decode-body.ts';
 import type { FieldError } from '../field-error.ts';
 import type { KubeObject } from '../object.ts';
 import { generatedName } from '../random-name.ts';
-import { inStoredForm } from '../schema/go-form.ts';
+import { inStoredForm } from '../go-form.ts';
 import { alreadyExists, badRequest, conflict, invalidObject, methodNotAllowed, notFound } from '../status.ts';
 import { timestamp } from '../units/time.ts';
 import { isOver } from './deletion.ts';

@@ -3,8 +3,8 @@
  * mean the same, and clients send either.
  */
 import { isRecord } from '@flotilla/base';
-import { deepEqual } from '../object-rules.ts';
-import type { Field, Model, Schema } from './schema.ts';
+import { deepEqual } from './object-rules.ts';
+import type { Field, Model, Schema } from './schema/schema.ts';
 
 const writtenFields = new WeakMap<Model['fields'], readonly (readonly [string, Field])[]>();
 
