@@ -8,7 +8,7 @@ import { forbiddenRequests, startMixedCluster } from './cluster.ts';
 import { takeTurns } from './leases.ts';
 import { move } from './moving.ts';
 import { checkStreams } from './streams.ts';
-import { checkRevisions, checkTraffic, deploy, podsOf, remove, roll } from './workload.ts';
+import { addServiceCidr, checkRevisions, checkTraffic, deploy, podsOf, remove, roll } from './workload.ts';
 
 const skip = controlPlaneMissing();
 const isFull = sized({ small: false, full: true });
@@ -23,7 +23,7 @@ for (const [name, cell] of Object.entries(isFull ? allCells : ciCells)) {
     const podOf = async (app: string): Promise<string> => (await podsOf(cluster, app))[0]?.metadata.name ?? '';
     await checkStreams(t, cluster, { web: await podOf('web'), agent: await podOf('agent') });
     await checkRevisions(t, cluster);
-    if (isFull) await remove(t, cluster);
+    if (isFull) await Promise.all([addServiceCidr(t, cluster), remove(t, cluster)]);
     t.same(forbiddenRequests(cluster), [], 'no component lacks a right');
     t.comment(`CPU: ${(cluster.plane.host.cpuSeconds() + cluster.worker.host.cpuSeconds()).toFixed(1)} s`);
   });

@@ -15,6 +15,7 @@ import {
   podDisruptionBudgets,
   pods,
   resourceQuotas,
+  serviceCidrs,
   services,
   statefulSets,
 } from '@flotilla/api';
@@ -99,6 +100,14 @@ export async function deploy(t: Test, cluster: MixedCluster): Promise<void> {
   await api
     .resource(configMaps)
     .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace, name: 'cargo', ownerReferences } });
+}
+
+export async function addServiceCidr(t: Test, cluster: MixedCluster): Promise<void> {
+  const ranges = cluster.plane.api.resource(serviceCidrs);
+  const [metadata, spec] = [{ name: 'more' }, { cidrs: ['10.200.0.0/24'] }];
+  await ranges.create({ apiVersion: 'networking.k8s.io/v1', kind: 'ServiceCIDR', metadata, spec });
+  const readiness = async () => (await ranges.get(metadata)).status?.conditions?.[0]?.status;
+  await checksOf(t, cluster).gives('a new ServiceCIDR becomes Ready', readiness, 'True');
 }
 
 /** Replaces the pod of the Deployment. */
