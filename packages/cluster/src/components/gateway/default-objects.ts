@@ -1,6 +1,7 @@
 /** The objects that a local cluster creates for itself: a default StorageClass, and the Service `kube-dns`. */
 import { type KubeObject, endpointSlices, localProvisioner, services, storageClasses } from '@flotilla/api';
-import type { ApiClient, ResourceType } from '@flotilla/api-client';
+import { type ApiClient, type ResourceType, apiUnreachable } from '@flotilla/api-client';
+import { codeOf } from '@flotilla/base';
 import type { ClusterDns } from '../../spec.ts';
 import type { WantedObject } from '../../trust/objects.ts';
 import { type Component, adminApi } from '../component.ts';
@@ -19,7 +20,7 @@ export const defaultObjects: Component<DefaultObjectsOptions> = {
 
 export const storageClass: Component<object> = {
   async start(_, context) {
-    await ensure(adminApi(context), defaultStorageClass);
+    await retryUnreachable(() => ensure(adminApi(context), defaultStorageClass));
     return {};
   },
 };
@@ -64,5 +65,21 @@ export async function forceApply<T extends KubeObject>(
   object: Omit<T, 'apiVersion' | 'kind'> & Pick<KubeObject, 'metadata'>,
 ): Promise<void> {
   const body = { apiVersion: type.apiVersion, kind: type.kind, ...object };
-  await client.resource(type).patch(object.metadata, { type: 'application/apply-patch+yaml', body, force: true });
+  await retryUnreachable(() =>
+    client.resource(type).patch(object.metadata, { type: 'application/apply-patch+yaml', body, force: true }),
+  );
+}
+
+const maxAttempts = 4;
+
+/** A lost connection, as after a stall of the machine, must not end the cluster's start. @param write is idempotent */
+async function retryUnreachable(write: () => Promise<unknown>): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await write();
+      return;
+    } catch (error) {
+      if (codeOf(error) !== apiUnreachable || attempt === maxAttempts) throw error;
+    }
+  }
 }
