@@ -28,7 +28,7 @@ const has = ({ status }: Conditioned, type: string, state = 'True'): boolean =>
 const isActive = (pod: Pod): boolean => !isFinished(pod) && !isTerminating(pod);
 const isReady = (pod: Pod): boolean => has(pod, 'Ready');
 
-interface Surroundings {
+interface RestContext {
   readonly all: readonly KubeObject[];
   /** The pods that the object controls. */
   readonly owned: readonly Pod[];
@@ -40,14 +40,14 @@ function isObserved({ metadata, status }: Deployment | ReplicaSet | StatefulSet 
   return status?.observedGeneration === metadata.generation;
 }
 
-function replicaSetRests(set: ReplicaSet, { owned }: Surroundings): boolean {
+function replicaSetRests(set: ReplicaSet, { owned }: RestContext): boolean {
   const active = owned.filter(isActive);
   const { replicas, availableReplicas = 0 } = set.status ?? {};
   const isCounted = replicas === active.length && availableReplicas === active.filter(isReady).length;
   return isObserved(set) && isCounted && (replicas === set.spec.replicas) !== has(set, 'ReplicaFailure');
 }
 
-const conditions: Readonly<Record<string, (object: never, surroundings: Surroundings) => boolean>> = {
+const conditions: Readonly<Record<string, (object: never, context: RestContext) => boolean>> = {
   Namespace: (_: Namespace, { all }) =>
     ['ServiceAccount', 'ConfigMap'].every((one) => all.some(({ kind }) => kind === one)),
   Pod(pod: Pod) {
