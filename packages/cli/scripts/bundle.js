@@ -145,7 +145,9 @@ const signed = {
 /** The catalog and the command line load their parts lazily. */
 const lazyImporters = [
   ...['cluster/dist/plan/catalog.js', 'cluster/dist/plan/addons.js', 'cli/dist/main.js'],
-  ...readdirSync(`${root}packages/cli/dist/commands`).map((name) => `cli/dist/commands/${name}`),
+  ...['program', 'commands'].flatMap((folder) =>
+    readdirSync(`${root}packages/cli/dist/${folder}`).map((name) => `cli/dist/${folder}/${name}`),
+  ),
 ]
   .filter((path) => path.endsWith('.js'))
   .map((path) => `${root}packages/${path}`);
@@ -247,7 +249,7 @@ const processes = daemons.map(({ kind }) => ({
 const hostProcesses = Object.entries({
   agent: (path) => path.endsWith('/process-group') || isComponentOf('agent', path),
   'control-plane': (path) => path.endsWith('/process-group') || isComponentOf('control-plane', path),
-  resume: (path) => path === './machine.js' || isComponentOf('supervisor', path),
+  resume: (path) => path === '../commands/machine.js' || isComponentOf('supervisor', path),
 }).map(([word, isNeeded]) => ({
   ...kept,
   entryPoints: { [`${word}-process`]: main },

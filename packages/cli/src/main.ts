@@ -34,7 +34,7 @@ async function main(): Promise<number> {
     const { runRealCluster } = await import('@flotilla/sdk/real-cluster');
     return runRealCluster(rest.join(' '));
   }
-  const { runProgram } = await import('./commands/run-program.ts');
+  const { runProgram } = await import('./program/run-program.ts');
   const code = await runProgram(process.argv);
   // `up` saves its code cache when the cluster is ready. With `--detach` another process does, and this one has run little.
   if (code === 0 && word !== 'up') saveCodeCache();

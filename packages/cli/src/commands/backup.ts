@@ -13,7 +13,7 @@ import {
   nextSteps,
   withService,
 } from './machine.ts';
-import type { ProgramContext } from './program.ts';
+import type { ProgramContext } from './context.ts';
 import { withClient } from './with-client.ts';
 
 export interface PassphraseFlags {

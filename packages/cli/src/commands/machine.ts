@@ -7,7 +7,7 @@ import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@f
 import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
 import { ownCommand, pathWord } from '../terminal/hints.ts';
 import { type ClusterChoice, chooseKubeconfig, chooseMachine } from './choose-cluster.ts';
-import type { ProgramContext } from './program.ts';
+import type { ProgramContext } from './context.ts';
 
 export interface StateFlags {
   readonly stateDir: string;

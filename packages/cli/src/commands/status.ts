@@ -10,7 +10,7 @@ import {
   remoteKubeconfig,
 } from './choose-cluster.ts';
 import { machineContext } from './machine.ts';
-import type { ProgramContext } from './program.ts';
+import type { ProgramContext } from './context.ts';
 import { withClient } from './with-client.ts';
 
 export async function statusText(choice: KubeconfigChoice, program: ProgramContext): Promise<string> {

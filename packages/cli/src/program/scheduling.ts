@@ -1,12 +1,12 @@
 /** The flags of `flotilla why` and `flotilla simulate`. */
 import type { Command } from 'commander';
-import { chooseKubeconfig } from './choose-cluster.ts';
+import { chooseKubeconfig } from '../commands/choose-cluster.ts';
 import { type KubeFlags, withKube } from './cluster-flags.ts';
-import type { ProgramContext } from './program.ts';
+import type { ProgramContext } from '../commands/context.ts';
 
 export function addSchedulingCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
-  const load = () => import('./scheduling.ts');
+  const load = () => import('../commands/scheduling.ts');
 
   withKube(program.command('why <pod>'))
     .description('explain the scheduling of a pod: the score of each node, or why the pod does not fit')

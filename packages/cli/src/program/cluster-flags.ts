@@ -1,7 +1,7 @@
 /** The flags that choose a cluster, and the credential for it. */
 import type { Command } from 'commander';
 import { configFileOf, defaultStateBase } from '@flotilla/cluster';
-import type { ClusterChoice } from './choose-cluster.ts';
+import type { ClusterChoice } from '../commands/choose-cluster.ts';
 
 export interface KubeFlags extends ClusterChoice {
   readonly kubeconfig?: string;

@@ -2,10 +2,10 @@
 import { defaultMachineState } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
 import { withChoice } from './cluster-flags.ts';
-import type { InitFlags, RemoveFlags, SetUpFlags, StateFlags } from './machine.ts';
-import type { ProgramContext } from './program.ts';
+import type { InitFlags, RemoveFlags, SetUpFlags, StateFlags } from '../commands/machine.ts';
+import type { ProgramContext } from '../commands/context.ts';
 
-const load = () => import('./machine.ts');
+const load = () => import('../commands/machine.ts');
 
 export function addMachineCommands(program: Command, context: ProgramContext): void {
   withSetUp(program.command('init'))

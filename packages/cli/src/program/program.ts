@@ -7,27 +7,20 @@ import { OperatingError, messageOf, systemClock } from '@flotilla/base';
 import { configFileOf, defaultConfigName, packageFiles, shippedConfig } from '@flotilla/cluster';
 import { daemons } from '@flotilla/cluster/daemon';
 import { Command, Option } from 'commander';
-import type { Screen } from '../terminal/screen.ts';
 import type { KubeConnection } from '@flotilla/sdk';
-import { addAddonsCommands, addDockerEnvCommand } from './addons-program.ts';
-import { addBackupCommands } from './backup-program.ts';
-import { certsHelp, runCerts } from './certs.ts';
-import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
+import { addAddonsCommands, addDockerEnvCommand } from './addons.ts';
+import { addBackupCommands } from './backup.ts';
+import { certsHelp, runCerts } from '../commands/certs.ts';
+import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
 import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags.ts';
-import { addComposeCommands } from './compose-program.ts';
-import { addDashboardCommand } from './dashboard-program.ts';
-import { addImageCommands } from './image-program.ts';
-import { addMachineCommands } from './machine-program.ts';
-import { addSchedulingCommands } from './scheduling-program.ts';
-import { addTokenCommands } from './token-program.ts';
-import { tellParent, upDetached } from './up-detached.ts';
-
-export interface ProgramContext {
-  readonly screen: Screen;
-  readonly env: Readonly<Record<string, string | undefined>>;
-  /** Aborted when the user wants the command to end. */
-  readonly signal: AbortSignal;
-}
+import { addComposeCommands } from './compose.ts';
+import type { ProgramContext } from '../commands/context.ts';
+import { addDashboardCommand } from './dashboard.ts';
+import { addImageCommands } from './image.ts';
+import { addMachineCommands } from './machine.ts';
+import { addSchedulingCommands } from './scheduling.ts';
+import { addTokenCommands } from './token.ts';
+import { tellParent, upDetached } from '../commands/up-detached.ts';
 
 export function createProgram(context: ProgramContext): Command {
   const manifest = JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string };
@@ -95,14 +88,14 @@ function addLocalCommands(program: Command, { screen, env, signal }: ProgramCont
         const { stateDir, config: configFile, apply, registries } = flags;
         if (flags.detach === true) return upDetached({ configFile, stateDir, apply, registries, write: screen.write });
         const onReady = (): void => void tellParent({ type: 'ready' });
-        const { runUp } = await import('./up.ts');
+        const { runUp } = await import('../commands/up.ts');
         return runUp({ configFile, stateDir, apply, registries, screen, env, signal, onReady });
       },
     );
   withChoice(program.command('down'))
     .description('stop a cluster')
     .action(async (choice: ClusterChoice) => {
-      const { runDown } = await import('./down.ts');
+      const { runDown } = await import('../commands/down.ts');
       screen.write(`cluster ${await runDown(choice, systemClock)} is down\n`);
     });
 }
@@ -115,7 +108,7 @@ function addStatusCommand(program: Command, { screen, env, signal }: ProgramCont
       'show the cluster of this kubeconfig (default: the one on this machine, or that of $KUBECONFIG)',
     )
     .action(async (choice: ClusterChoice & { kubeconfig?: string }) => {
-      const { statusText } = await import('./status.ts');
+      const { statusText } = await import('../commands/status.ts');
       screen.write(`${await statusText({ ...choice, env }, { screen, env, signal })}\n`);
     });
 }
@@ -144,7 +137,7 @@ function addCertsCommand(program: Command, { screen }: ProgramContext): void {
 function addObjectCommands(program: Command, context: ProgramContext): void {
   const { screen, env, signal } = context;
   const say = (line: string): void => screen.write(`${line}\n`);
-  const loadVerbs = () => import('./verbs.ts');
+  const loadVerbs = () => import('../commands/verbs.ts');
   const loadManifests = async (file: string | undefined) => {
     const { readManifests } = await import('@flotilla/sdk/manifests');
     return file === undefined ? [] : readManifests(file);

@@ -2,15 +2,15 @@
 import { resolve } from 'node:path';
 import { addons } from '@flotilla/cluster';
 import { Argument, type Command } from 'commander';
-import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
 import { withChoice } from './cluster-flags.ts';
-import type { ProgramContext } from './program.ts';
+import type { ProgramContext } from '../commands/context.ts';
 
 type AddonsFlags = ClusterChoice & { readonly kubeconfig?: string };
 
 export function addAddonsCommands(program: Command, { screen, env }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
-  const load = () => import('./addons.ts');
+  const load = () => import('../commands/addons.ts');
   const parent = program.command('addons').description('list, enable and disable add-ons');
   const command = (name: string): Command =>
     withChoice(parent.command(name)).option(

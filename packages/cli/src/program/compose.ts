@@ -9,10 +9,10 @@ import type { LogsFlags } from '../compose/logs.ts';
 import type { PsFlags } from '../compose/ps.ts';
 import type { Session } from '../compose/session.ts';
 import type { UpFlags } from '../compose/up.ts';
-import { type ClusterChoice, chooseKubeconfig, chooseMachine } from './choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig, chooseMachine } from '../commands/choose-cluster.ts';
 import { withChoice } from './cluster-flags.ts';
-import type { ImageFlags } from './image.ts';
-import type { ProgramContext } from './program.ts';
+import type { ImageFlags } from '../commands/image.ts';
+import type { ProgramContext } from '../commands/context.ts';
 
 type ClusterFlags = ClusterChoice & { readonly kubeconfig?: string };
 
@@ -76,9 +76,10 @@ function actionsOf(group: Command, { screen, env, signal }: ProgramContext): Act
   return {
     invocation,
     images: (flags) => ({
-      idOf: async (image) => (await import('./image.ts')).withImages(flags, async ({ find }) => find(image)?.image.id),
+      idOf: async (image) =>
+        (await import('../commands/image.ts')).withImages(flags, async ({ find }) => find(image)?.image.id),
       build: async (request, report) =>
-        (await import('./image-build.ts')).buildImage(flags, request, { env, signal, report }),
+        (await import('../commands/image-build.ts')).buildImage(flags, request, { env, signal, report }),
     }),
     async inSession(services, flags, run) {
       const { withSession } = await import('../compose/session.ts');

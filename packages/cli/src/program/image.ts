@@ -1,14 +1,14 @@
 /** The subcommands and flags of `flotilla image`. */
 import { type Command, Option } from 'commander';
 import { withState } from './cluster-flags.ts';
-import type { BuildFlags } from './image-build.ts';
-import type { ImageFlags } from './image.ts';
-import type { ProgramContext } from './program.ts';
+import type { BuildFlags } from '../commands/image-build.ts';
+import type { ImageFlags } from '../commands/image.ts';
+import type { ProgramContext } from '../commands/context.ts';
 
 export function addImageCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   const context = { env, signal, report: say };
-  const load = () => import('./image.ts');
+  const load = () => import('../commands/image.ts');
   const group = program.command('image').description('build, load, pull, push, list and remove images');
   const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
   withRegistries(group.command('build <directory>'))
@@ -24,7 +24,7 @@ export function addImageCommands(program: Command, { screen, env, signal }: Prog
     .addOption(new Option('--network <mode>', 'network of RUN').choices(['default', 'none']))
     .option('--platform <platform>', "must be this machine's, such as linux/amd64")
     .action(async (directory: string, flags: BuildFlags) =>
-      (await import('./image-build.ts')).runBuild(directory, flags, context),
+      (await import('../commands/image-build.ts')).runBuild(directory, flags, context),
     );
   withDirectory(group.command('load <file>'))
     .description(
@@ -68,7 +68,7 @@ export function addImageCommands(program: Command, { screen, env, signal }: Prog
     .description('empty the build cache, and remove the layers that no image needs')
     .action(async (flags: ImageFlags) => {
       say(
-        `emptied the build cache, and freed ${await (await import('./image-build.ts')).pruneImages(flags)} of layers`,
+        `emptied the build cache, and freed ${await (await import('../commands/image-build.ts')).pruneImages(flags)} of layers`,
       );
     });
 }

@@ -1,11 +1,11 @@
 /** The flags of `flotilla backup`, `restore`, `recover` and `snapshot`. */
 import type { Command } from 'commander';
-import type { PassphraseFlags, RecoverFlags, ScheduleFlags } from './backup.ts';
-import { withMachineState, withSetUp } from './machine-program.ts';
-import type { SetUpFlags, StateFlags } from './machine.ts';
-import type { ProgramContext } from './program.ts';
+import type { PassphraseFlags, RecoverFlags, ScheduleFlags } from '../commands/backup.ts';
+import { withMachineState, withSetUp } from './machine.ts';
+import type { SetUpFlags, StateFlags } from '../commands/machine.ts';
+import type { ProgramContext } from '../commands/context.ts';
 
-const load = () => import('./backup.ts');
+const load = () => import('../commands/backup.ts');
 
 export function addBackupCommands(program: Command, context: ProgramContext): void {
   const passphrase = [

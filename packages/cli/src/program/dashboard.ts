@@ -2,16 +2,16 @@
 import { once } from 'node:events';
 import { OperatingError } from '@flotilla/base';
 import type { Command } from 'commander';
-import { chooseKubeconfig } from './choose-cluster.ts';
+import { chooseKubeconfig } from '../commands/choose-cluster.ts';
 import { type KubeFlags, withKube } from './cluster-flags.ts';
-import type { ProgramContext } from './program.ts';
+import type { ProgramContext } from '../commands/context.ts';
 
 export function addDashboardCommand(program: Command, { screen, env, signal }: ProgramContext): void {
   withKube(program.command('dashboard'))
     .description('serve the dashboard, with the permissions of your kubeconfig')
     .option('--port <number>', 'port on 127.0.0.1; 0 picks a free port', '0')
     .action(async (flags: KubeFlags & { port: string }, command: Command) => {
-      const { startDashboardProxy, whyUnavailable } = await import('./dashboard-proxy.ts');
+      const { startDashboardProxy, whyUnavailable } = await import('../commands/dashboard-proxy.ts');
       const proxy = await startDashboardProxy(chooseKubeconfig({ ...flags, env }), Number(flags.port));
       const problem = await whyUnavailable(proxy);
       if (problem !== undefined) {

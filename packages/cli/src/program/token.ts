@@ -1,8 +1,8 @@
 /** The flags of `flotilla token`. */
 import { type Command, Option } from 'commander';
-import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
 import { withState } from './cluster-flags.ts';
-import type { ProgramContext } from './program.ts';
+import type { ProgramContext } from '../commands/context.ts';
 
 interface TokenFlags extends ClusterChoice {
   readonly kubeconfig?: string;
@@ -10,7 +10,7 @@ interface TokenFlags extends ClusterChoice {
 
 export function addTokenCommands(program: Command, { screen, env }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
-  const load = () => import('./token.ts');
+  const load = () => import('../commands/token.ts');
   const token = program.command('token').description('manage the tokens with which machines join');
   const command = (name: string): Command =>
     withState(token.command(name)).option(
