@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long test-times tools bench bench-api bench-scheduler bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down build check test test-long test-times other-nodes tools bench bench-api bench-scheduler bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -55,12 +55,11 @@ check: build ## types, lint, format, import rules, unused code
 RUN := node dist-test/run.js
 
 test: build ## run the tests of each package; ALL=1 adds all other files, at a small size (ONLY=raft)
-	@$(MAKE) --no-print-directory $(if $(ALL),$(OTHER_NODES),$(NODE24)) || echo 'make: the tests on other releases of Node are left out'
+	@$(MAKE) --no-print-directory $(if $(ALL),other-nodes,$(NODE24)) || echo 'make: the tests on other releases of Node are left out'
 	@$(RUN) $(if $(ALL),all,short)
 
 # The runner first builds the Go and Java programs that the chosen files need.
-test-long: build ## run all tests at full size with a fresh seed; takes hours (ONLY=test/chaos SEED=42)
-	@$(MAKE) --no-print-directory $(OTHER_NODES)
+test-long: build other-nodes ## run all tests at full size with a fresh seed; takes hours (ONLY=test/chaos SEED=42)
 	@$(RUN) full
 
 test-times: build ## record the times of the latest test runs, which order the queue and set the timeouts
@@ -97,7 +96,7 @@ node = .node/$(1)/bin/node
 NODE24 := $(call node,24)
 # The oldest one that README.md names: what differs there has a test.
 OLDEST_NODE := $(call node,$(shell sed -nE 's/.*Node ([0-9.]+) or newer.*/\1.0/p' README.md))
-OTHER_NODES := $(OLDEST_NODE) $(foreach release,22 24 26,$(call node,$(release)))
+other-nodes: $(OLDEST_NODE) $(foreach release,22 24 26,$(call node,$(release)))
 
 # `npm install` would take a minute to write the thousands of headers beside the binary.
 .node/%/bin/node:

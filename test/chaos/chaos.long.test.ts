@@ -1,5 +1,5 @@
 /** A short time of chaos; `make chaos MINUTES=…` is the same for longer. */
-import { seed, sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { until } from '@flotilla/brain/test/support/cluster';
 import { runRolling } from './rolling.ts';
@@ -12,7 +12,7 @@ t.test('whatever befalls the members, clients see one history, and lose nothing'
   let decided = 0;
   // No minutes means one round.
   for await (const round of runRounds({
-    ...sized({ small: { minutes: 0, seconds: 8 }, full: { minutes: 5 } }),
+    ...sized({ small: { minutes: 0, seconds: 6 }, full: { minutes: 5 } }),
     seed,
   })) {
     const { report } = round;
@@ -28,7 +28,7 @@ const missing = namespacesMissing();
 const skip = missing ?? false;
 
 t.test('so also in network namespaces, with TLS between members and cables that are pulled', { skip }, async (t) => {
-  const round = startNamespaceRound({ seed, members: 3, seconds: sized({ small: 8, full: 20 }) });
+  const round = startNamespaceRound({ seed, members: 3, seconds: sized({ small: 6, full: 20 }) });
   if (!(await round.begun).hasNetem) t.comment('no netem in this kernel: lines are narrow instead of slow');
   const told = { report: await round.done, inNamespaces: true };
   t.comment(roundLine(told));
@@ -36,7 +36,7 @@ t.test('so also in network namespaces, with TLS between members and cables that 
   t.ok(told.report.operations > 0 && told.report.events > 0);
 });
 
-t.test('a round in namespaces that is killed leaves none behind', { skip }, async (t) => {
+t.test('a round in namespaces that is killed leaves none behind', { skip: fullSizeOnly.skip || skip }, async (t) => {
   const round = startNamespaceRound({ seed, members: 3, seconds: 20 });
   await round.begun;
   await until(() => namespacesUnder(round.pid).size === 4);
@@ -46,7 +46,7 @@ t.test('a round in namespaces that is killed leaves none behind', { skip }, asyn
   await until(() => ![...namespacesOfAll().values()].some((one) => namespaces.has(one)));
 });
 
-t.test('a deployment is rolled while whoever leads is killed', async (t) => {
+t.test('a deployment is rolled while whoever leads is killed', fullSizeOnly, async (t) => {
   const report = await runRolling(t, { seed, rollouts: sized({ small: 1, full: 6 }), killsEach: 2 });
   t.comment(rollingLine(report));
   t.strictSame(report.wrong, [], `SEED=${seed}`);

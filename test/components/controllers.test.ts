@@ -1,3 +1,4 @@
+import { sampled } from '@flotilla/base/test/support/test-run';
 import {
   type Deployment,
   type KubeObject,
@@ -83,7 +84,7 @@ function createWatching(client: ApiClient, group: TaskGroup): (condition: () => 
     });
 }
 
-for (const transport of ['grpc', 'rest'] as const) {
+for (const transport of sampled(['rest', 'grpc'] as const, 2)) {
   t.test(`${transport}: a deployment runs, rolls, survives its leader, and goes, on a real API server`, async (t) => {
     const server = await startTestApiServer();
     const admin = server.client('grpc');

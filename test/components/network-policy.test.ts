@@ -24,7 +24,7 @@ import {
   scene,
 } from './policy-model.ts';
 
-const rounds = Number(process.env['ROUNDS'] ?? sized({ small: 4, full: 40 }));
+const rounds = Number(process.env['ROUNDS'] ?? sized({ small: 2, full: 40 }));
 
 /** Whether the sets would let the packet pass. */
 function isInSets(found: readonly PodRules[], { from, to, family, protocol, port }: Packet): boolean {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LogFields, Logger } from '@flotilla/base';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { type Brain, brainSettings, startBrain } from '@flotilla/brain';
 import { type TestClient, connect, planCluster, startMember, until } from '@flotilla/brain/test/support/cluster';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
@@ -185,111 +185,116 @@ function linesOf(lines: string[]): Logger {
 
 const textOf = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
 
-t.test('a disk that fills at once catches the state of one member of three, and costs nothing', { skip }, async (t) => {
-  const plan = await planCluster(3, { 'snapshot-count': 500 });
-  const [small] = plan.members;
-  if (!small) throw new Error('the plan has no members');
-  const disk = mountSmallDisk(small.dataDir, 256);
-  t.teardown(async () => {
-    disk.unmount();
-    await plan.clean();
-  });
-  const database = new FillingDatabase(disk);
-  const lines: string[] = [];
-  const start = (): Promise<readonly Brain[]> =>
-    Promise.all(
-      plan.members.map(async (member) => {
-        const onSmall = member === small ? { openDatabase: database.open, logger: linesOf(lines) } : {};
-        const brain = await startMember(member, { segmentBytes: 8 * 1024 * 1024, ...onSmall });
-        brain.stopped.catch((error: Error) => t.fail(`${member.name} stopped: ${error.message}`));
-        return brain;
-      }),
-    );
-  const brains = await start();
-  await Promise.all(brains.map((brain) => brain.ready));
-  const clients = plan.endpoints.map((target) => connect(target));
-  const [onSmall] = clients as [TestClient];
-  const readiness = async (): Promise<string> =>
-    await (await fetch(`http://${plan.endpoints[0]}/readyz?verbose`)).text();
-  const isReady = async (): Promise<boolean> => (await fetch(`http://${plan.endpoints[0]}/readyz`)).status === 200;
-
-  const acknowledged = new Map<string, number>();
-  let isOver = false;
-  let next = 0;
-  /** Any outcome of a put is one that a client must expect while a disk is full; what is acknowledged counts. */
-  const write = async (writer: number): Promise<void> => {
-    while (!isOver) {
-      const key = `${writer}/${next % 50}`;
-      const value = ++next;
-      const client = clients[writer % clients.length] as TestClient;
-      const put = { key: Buffer.from(key), value: Buffer.from(`${value}`.padEnd(2000, '.')) };
-      await client.kv.Put(put, { timeoutMs: 2000 }).then(
-        () => acknowledged.set(key, value),
-        (error: Error) => t.match(error.message, /etcdserver: |DEADLINE_EXCEEDED|deadline|timed? ?out/i),
+t.test(
+  'a disk that fills at once catches the state of one member of three, and costs nothing',
+  { skip: fullSizeOnly.skip || skip },
+  async (t) => {
+    const plan = await planCluster(3, { 'snapshot-count': 500 });
+    const [small] = plan.members;
+    if (!small) throw new Error('the plan has no members');
+    const disk = mountSmallDisk(small.dataDir, 256);
+    t.teardown(async () => {
+      disk.unmount();
+      await plan.clean();
+    });
+    const database = new FillingDatabase(disk);
+    const lines: string[] = [];
+    const start = (): Promise<readonly Brain[]> =>
+      Promise.all(
+        plan.members.map(async (member) => {
+          const onSmall = member === small ? { openDatabase: database.open, logger: linesOf(lines) } : {};
+          const brain = await startMember(member, { segmentBytes: 8 * 1024 * 1024, ...onSmall });
+          brain.stopped.catch((error: Error) => t.fail(`${member.name} stopped: ${error.message}`));
+          return brain;
+        }),
       );
-      await sleep(2);
-    }
-  };
-  const first = await onSmall.kv.Put({ key: Buffer.from('first'), value: Buffer.from('value') });
-  const revision = Number(first.header?.revision);
-  await onSmall.kv.Put({ key: Buffer.from('first'), value: Buffer.from('another') });
-  const writing = Array.from({ length: 9 }, (_, writer) => write(writer));
-  const stop = async (): Promise<void> => {
-    isOver = true;
-    await Promise.all(writing);
-  };
-  t.teardown(stop);
-  /** How often LevelDB itself said that it found no room: the name of its folder is in its reason. */
-  const caught = (): number =>
-    lines.filter((line) => line.includes('applied state is blocked') && line.includes('generation-')).length;
-  const strike = async (moment: Moment): Promise<void> => {
-    const before = next;
-    await until(() => next > before + 300);
-    const { times } = database;
-    database.awaited = moment;
-    const outcome = moment === 'compaction' ? onSmall.maintenance.Defragment({}).then(() => 'done', String) : undefined;
-    await until(() => database.times > times);
-    await until(async () => (await readiness()).includes('[-]disk_space failed: no space left on the disk'));
-    const past = await onSmall.kv.Range({ key: Buffer.from('first'), revision, serializable: true });
-    t.equal(textOf(past.kvs[0]?.value), 'value', 'the past is read from the full disk');
-    disk.empty();
-    await until(isReady);
-    await outcome;
-    // Has all written that was applied until now.
-    await onSmall.maintenance.HashKV({});
-  };
-  await strike('values');
-  t.ok(
-    lines.some((line) => line.includes('applied state is blocked')),
-    'a batch found no room',
-  );
-  const moments = Array.from({ length: sized({ small: 1, full: 2 }) }, () => ['places', 'compaction'] as const);
-  for (const moment of moments.flat()) {
-    const before = caught();
-    // The little that LevelDB is given may still fit into the last block of its log.
-    while (caught() === before) await strike(moment);
-  }
-  await stop();
+    const brains = await start();
+    await Promise.all(brains.map((brain) => brain.ready));
+    const clients = plan.endpoints.map((target) => connect(target));
+    const [onSmall] = clients as [TestClient];
+    const readiness = async (): Promise<string> =>
+      await (await fetch(`http://${plan.endpoints[0]}/readyz?verbose`)).text();
+    const isReady = async (): Promise<boolean> => (await fetch(`http://${plan.endpoints[0]}/readyz`)).status === 200;
 
-  /** Whatever was acknowledged is there, on each member, and all have stored the same. */
-  const check = async (members: readonly TestClient[]): Promise<void> => {
-    const [writer] = members as [TestClient];
-    for (const client of members) {
-      const { kvs } = await client.kv.Range({ key: Buffer.from('0'), range_end: Buffer.from(':') });
-      const found = new Map(kvs.map(({ key, value }) => [textOf(key), Number.parseInt(textOf(value), 10)]));
-      for (const [key, value] of acknowledged) {
-        if (!((found.get(key) ?? 0) >= value)) t.fail(`${key} holds ${found.get(key)}, ${value} was acknowledged`);
+    const acknowledged = new Map<string, number>();
+    let isOver = false;
+    let next = 0;
+    /** Any outcome of a put is one that a client must expect while a disk is full; what is acknowledged counts. */
+    const write = async (writer: number): Promise<void> => {
+      while (!isOver) {
+        const key = `${writer}/${next % 50}`;
+        const value = ++next;
+        const client = clients[writer % clients.length] as TestClient;
+        const put = { key: Buffer.from(key), value: Buffer.from(`${value}`.padEnd(2000, '.')) };
+        await client.kv.Put(put, { timeoutMs: 2000 }).then(
+          () => acknowledged.set(key, value),
+          (error: Error) => t.match(error.message, /etcdserver: |DEADLINE_EXCEEDED|deadline|timed? ?out/i),
+        );
+        await sleep(2);
       }
+    };
+    const first = await onSmall.kv.Put({ key: Buffer.from('first'), value: Buffer.from('value') });
+    const revision = Number(first.header?.revision);
+    await onSmall.kv.Put({ key: Buffer.from('first'), value: Buffer.from('another') });
+    const writing = Array.from({ length: 9 }, (_, writer) => write(writer));
+    const stop = async (): Promise<void> => {
+      isOver = true;
+      await Promise.all(writing);
+    };
+    t.teardown(stop);
+    /** How often LevelDB itself said that it found no room: the name of its folder is in its reason. */
+    const caught = (): number =>
+      lines.filter((line) => line.includes('applied state is blocked') && line.includes('generation-')).length;
+    const strike = async (moment: Moment): Promise<void> => {
+      const before = next;
+      await until(() => next > before + 300);
+      const { times } = database;
+      database.awaited = moment;
+      const outcome =
+        moment === 'compaction' ? onSmall.maintenance.Defragment({}).then(() => 'done', String) : undefined;
+      await until(() => database.times > times);
+      await until(async () => (await readiness()).includes('[-]disk_space failed: no space left on the disk'));
+      const past = await onSmall.kv.Range({ key: Buffer.from('first'), revision, serializable: true });
+      t.equal(textOf(past.kvs[0]?.value), 'value', 'the past is read from the full disk');
+      disk.empty();
+      await until(isReady);
+      await outcome;
+      // Has all written that was applied until now.
+      await onSmall.maintenance.HashKV({});
+    };
+    await strike('values');
+    t.ok(
+      lines.some((line) => line.includes('applied state is blocked')),
+      'a batch found no room',
+    );
+    const moments = Array.from({ length: sized({ small: 1, full: 2 }) }, () => ['places', 'compaction'] as const);
+    for (const moment of moments.flat()) {
+      const before = caught();
+      // The little that LevelDB is given may still fit into the last block of its log.
+      while (caught() === before) await strike(moment);
     }
-    const { header } = await writer.kv.Put({ key: Buffer.from('end') });
-    const last = Number(header?.revision);
-    // A linearizable read has each member apply all of it.
-    for (const { kv } of members) await kv.Range({ key: Buffer.from('end') });
-    const hashes = await Promise.all(members.map(({ maintenance }) => maintenance.HashKV({ revision: last })));
-    t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'all members have stored the same');
-  };
-  await check(clients);
-  for (const client of clients) client.close();
-  await Promise.all(brains.map((brain) => brain.close()));
-  t.ok(acknowledged.size > 0);
-});
+    await stop();
+
+    /** Whatever was acknowledged is there, on each member, and all have stored the same. */
+    const check = async (members: readonly TestClient[]): Promise<void> => {
+      const [writer] = members as [TestClient];
+      for (const client of members) {
+        const { kvs } = await client.kv.Range({ key: Buffer.from('0'), range_end: Buffer.from(':') });
+        const found = new Map(kvs.map(({ key, value }) => [textOf(key), Number.parseInt(textOf(value), 10)]));
+        for (const [key, value] of acknowledged) {
+          if (!((found.get(key) ?? 0) >= value)) t.fail(`${key} holds ${found.get(key)}, ${value} was acknowledged`);
+        }
+      }
+      const { header } = await writer.kv.Put({ key: Buffer.from('end') });
+      const last = Number(header?.revision);
+      // A linearizable read has each member apply all of it.
+      for (const { kv } of members) await kv.Range({ key: Buffer.from('end') });
+      const hashes = await Promise.all(members.map(({ maintenance }) => maintenance.HashKV({ revision: last })));
+      t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'all members have stored the same');
+    };
+    await check(clients);
+    for (const client of clients) client.close();
+    await Promise.all(brains.map((brain) => brain.close()));
+    t.ok(acknowledged.size > 0);
+  },
+);

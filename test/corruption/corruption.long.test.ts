@@ -74,7 +74,7 @@ t.test('a member whose files were damaged starts without a loss, or refuses', as
         const contentEnd = contentEndOf(content);
         const shortKeys = name.endsWith('.ldb') ? shortKeysOf(content) : [];
         counts.shortKeys += shortKeys.length;
-        for (const damage of [...shortKeys, ...damagesOf(content.length, { random, more, contentEnd })]) {
+        for (const damage of [...shortKeys, ...sampled(damagesOf(content.length, { random, more, contentEnd }), 3)]) {
           await cp(image.directory, directory, { recursive: true });
           await damage.apply(join(directory, name));
           const start = await startAlone(image.plan, directory);

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type StatsSummary, csiDrivers, csiNodes, events, pods } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import { startControllers } from '@flotilla/controllers';
 import { type KubeletBench, openKubelet } from '@flotilla/kubelet/test/support/kubelet-bench';
 import { isBelow, machineMounts } from '@flotilla/linux';
@@ -34,7 +34,6 @@ import {
   touchPod,
 } from './storage.ts';
 
-const isFull = sized({ small: false, full: true });
 const skip = whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root');
 
 async function openNode(t: Test): Promise<{ readonly node: CsiNode; readonly bench: KubeletBench }> {
@@ -193,7 +192,7 @@ void t.test('CSI volumes', { skip }, async (t) => {
     t.same(mounts(), []);
   });
 
-  if (!isFull) return;
+  if (!isFullSize) return;
 
   await t.test('a call that has timed out is undone', async (t) => {
     const heal = fail('NodePublishVolume', StatusCode.DEADLINE_EXCEEDED);
@@ -221,7 +220,7 @@ void t.test('CSI volumes', { skip }, async (t) => {
   });
 });
 
-if (isFull) {
+if (isFullSize) {
   void t.test(
     'the real kubelet makes the same calls',
     { skip: hostsMissing() || skipWithout('kubernetes') },

@@ -1,4 +1,5 @@
 /** One cluster of the process runtime. Its subjects run concurrently, each in its own namespace. */
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testHandshakes } from './security/handshakes.ts';
 import { longTimeouts, smallCluster, startCluster } from './support/cluster.ts';
@@ -15,7 +16,7 @@ t.test('a cluster whose pods are processes', { skip: missingTools('kubectl', 'et
     t.test('a DaemonSet runs on each node, and is rolled', async (t) =>
       testDaemonSet(t, await cluster.createNamespace('daemon-set')),
     ),
-    t.test('a CronJob creates Jobs on schedule, and one is created from it by hand', async (t) =>
+    t.test('a CronJob creates Jobs on schedule, and one is created from it by hand', fullSizeOnly, async (t) =>
       testCronJob(t, await cluster.createNamespace('cron-job')),
     ),
   ]);

@@ -1,5 +1,5 @@
 /** One unprivileged cluster of the sandbox runtime. Its subjects run concurrently, each in its own namespace. */
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import t from 'tap';
 import { testPodNetwork } from './networking/pod-network.ts';
@@ -37,7 +37,9 @@ t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
     t.test('an image is built, and its pods are rolled', { skip: missingTools('busybox') }, async (t) =>
       testBuiltImages(t, await cluster.createNamespace('built')),
     ),
-    t.test('`images.registries` names a mirror', async (t) => testMirror(t, await cluster.createNamespace('mirror'))),
+    t.test('`images.registries` names a mirror', fullSizeOnly, async (t) =>
+      testMirror(t, await cluster.createNamespace('mirror')),
+    ),
     t.test('StackServices', async (t) => testStackServices(t, await cluster.createNamespace('stack'))),
     t.test('images that are not pulled', async (t) =>
       testFailedPulls(t, await cluster.createNamespace('pulls'), proxy),

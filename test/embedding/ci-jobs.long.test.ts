@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { cp, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { parse } from 'yaml';
 import { missingTools } from '../e2e/support/tools.ts';
@@ -61,7 +62,7 @@ await t.test('the job for GitHub Actions', { skip: missingTools('unshare', 'kube
   t.match(printed, /web condition met[^]*cluster single is down/);
 });
 
-await t.test('the job for GitLab', { skip: missingTools('unshare', 'curl') }, async (t) => {
+await t.test('the job for GitLab', { skip: fullSizeOnly.skip || missingTools('unshare', 'curl') }, async (t) => {
   const { before_script, script, after_script } = ((await readJobFile('gitlab-ci.yml')) as GitLabFile).cluster;
   // A runner without privileges has no sandbox for pods. Here the trial pod finds no temporary directory.
   const commands = ['export TMPDIR=/dev/null', ...before_script, ...script];

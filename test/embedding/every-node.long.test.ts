@@ -17,8 +17,8 @@ const askKubelets =
 const releases = readdirSync(join(repository, '.node')).toSorted();
 t.ok(releases.length >= 4, `releases: ${releases.join(', ')}`);
 
-const oldestAndNewest = releases.filter((_, i) => i === 0 || i === releases.length - 1);
-for (const release of sized({ small: oldestAndNewest, full: releases })) {
+// `oldest-node.test.ts` starts a cluster on the oldest.
+for (const release of sized({ small: releases.slice(-1), full: releases })) {
   const node = nodeOf(release);
   await t.test(`programs start a store and a cluster on Node ${release}`, async (t) => {
     for (const system of moduleSystems) t.equal(await runDoors({ directory, system, node }), doorsWork, system);

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { installPackage, repository } from './installed-package.ts';
@@ -44,7 +45,7 @@ t.test('the packed package', async (t) => {
     t.equal(await runProgram(program(`process.stdout.write(await client.get('a').string());`)), '1');
   });
 
-  await t.test('its types are whole', async (t) => {
+  await t.test('its types are whole', fullSizeOnly, async (t) => {
     await writeFile(
       join(directory, 'program.ts'),
       `import { type Brain, type BrainMember, startBrain } from 'flotilla/brain';

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { sampled } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
@@ -75,7 +76,7 @@ t.test('the packed package', async (t) => {
     { module: 'nodenext', moduleResolution: 'nodenext' },
     { module: 'esnext', moduleResolution: 'bundler' },
   ];
-  for (const way of ways) {
+  for (const way of sampled(ways, 3)) {
     await t.test(`has whole types for moduleResolution ${way.moduleResolution}`, async (t) => {
       const project = join(directory, way.moduleResolution);
       await mkdir(project);

@@ -1,6 +1,7 @@
 /** The examples of tests with a cluster, each in its own test runner. */
 import { cp, readFile, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { programPath, skipWithout } from '../tools/programs.ts';
@@ -24,8 +25,15 @@ t.test('the examples of tests', { skip: skipWithout('test-runners') }, async (t)
 
   await t.spawn(process.execPath, ['--test', example('web.node.test.mjs')], { cwd: directory }, 'node:test');
 
-  const vitest = ['run', `--testTimeout=${patienceMs}`, `--hookTimeout=${patienceMs}`, example('web.vitest.test.mjs')];
-  await passes('vitest', [join(runners, 'vitest', 'vitest.mjs'), ...vitest]);
+  if (isFullSize) {
+    const vitest = [
+      'run',
+      `--testTimeout=${patienceMs}`,
+      `--hookTimeout=${patienceMs}`,
+      example('web.vitest.test.mjs'),
+    ];
+    await passes('vitest', [join(runners, 'vitest', 'vitest.mjs'), ...vitest]);
+  }
 
   const jest = ['--rootDir=.', `--testTimeout=${patienceMs}`, example('web.jest.test.cjs')];
   await passes('jest', [join(runners, 'jest', 'bin', 'jest.js'), ...jest]);

@@ -3,7 +3,7 @@ import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { attack } from './attack-api.ts';
 
-const scale = sized({ small: 1, full: 10 });
+const scale = sized({ small: 0.4, full: 10 });
 
 for (const [name, numbers] of Object.entries({
   'many small ones': { writes: 800 * scale, reads: 150 * scale, calls: 200 * scale, size: 4_000 },

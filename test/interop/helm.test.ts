@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { type Cluster, type Output, startCluster } from '../e2e/support/cluster.ts';
 import { kubernetesProgram, skipWithout } from '../tools/programs.ts';
@@ -61,7 +62,7 @@ t.test('Helm', { skip }, async (t) => {
     t.equal(left.stdout.replace('service/kubernetes\n', ''), '');
   });
 
-  await t.test('a chart as `helm create` makes it is taken', async (t) => {
+  await t.test('a chart as `helm create` makes it is taken', fullSizeOnly, async (t) => {
     t.match(await run('create', 'made'), { code: 0 });
     const values = 'autoscaling.enabled=true,ingress.enabled=true';
     t.match(await run('install', 'made', './made', '--set', values), { code: 0, stdout: /STATUS: deployed/ });

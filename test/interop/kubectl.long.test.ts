@@ -118,7 +118,7 @@ t.test('kubectl', { skip: missingTools('kubectl'), jobs: 2 }, async (t) => {
   const cluster = await startCluster(t, smallCluster);
   const installed = kubectlBinaries();
   const binaries = [
-    ...sized({ small: installed.slice(1, 2), full: installed }).map((binary) => ({
+    ...sized({ small: [], full: installed }).map((binary) => ({
       name: basename(binary).replaceAll('.', '-'),
       binary,
       skip: false,

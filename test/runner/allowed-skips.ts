@@ -23,6 +23,31 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'interop/envtest.test.ts',
     ],
   },
+  // Single subtests of these files, marked `fullSizeOnly`: CI has no time for every variant.
+  {
+    reason: 'runs at the full size: make test-long',
+    files: [
+      'ci-jobs.long.test.ts',
+      'cli/test/up.long.test.ts',
+      'cluster/failover.long.test.ts',
+      'cluster/membership-process.long.test.ts',
+      'containerd-runtime.long.test.ts',
+      'containers/comparison.long.test.ts',
+      'dashboard.long.test.ts',
+      'failover/fences.test.ts',
+      'flotilla-brain.test.ts',
+      'hostile-pods.long.test.ts',
+      'interop/helm.test.ts',
+      'killed-up.long.test.ts',
+      'machine-access.long.test.ts',
+      'machines/cluster.test.ts',
+      'oldest-node.test.ts',
+      'process-cluster.long.test.ts',
+      'sandbox-cluster.long.test.ts',
+      'small-disk.test.ts',
+      'test/chaos/chaos.long.test.ts',
+    ],
+  },
   // Its images of PostgreSQL, MongoDB and a JVM have several hundred MB.
   { reason: 'builds large images: make test-long', files: ['containers/real-programs.long.test.ts'] },
   // This depends on the kernel. `test/tools/in-vm.sh` runs it under Debian's.

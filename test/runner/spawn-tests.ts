@@ -18,11 +18,11 @@ export type Command = readonly [program: string, ...args: string[]];
  */
 const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS'].flatMap((name) => ['-u', name]);
 
-/** These packages only compute, and Node 24 does that faster. All other tests run on the installed Node, with these packages inside. */
+/** The tests of these packages mostly compute, and Node 24 does that faster. All others run on the installed Node, with these packages inside. */
 function nodeFor(source: string): string {
-  const onlyComputes = /^packages\/(api|cel|controllers|raft|scheduler|simulator)\//.test(source);
+  const computes = /^packages\/(api|apiserver|brain|cel|controllers|raft|scheduler|simulator|store)\//.test(source);
   const node24 = join(root, '.node/24/bin/node');
-  return onlyComputes && existsSync(node24) ? node24 : process.execPath;
+  return computes && existsSync(node24) ? node24 : process.execPath;
 }
 
 /** Returns the path of the compiled test in the repository. */

@@ -15,6 +15,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { messageOf } from '@flotilla/base';
 import { processIdentity } from '@flotilla/cluster';
 import t from 'tap';
@@ -387,7 +388,7 @@ void t.test('the commands that up suggests work as printed, with --detach and --
   t.equal(type(/\S+flotilla\.js down.*/), 'cluster test is down\n');
 });
 
-void t.test('a data directory of another cluster is refused, with the way out', async (t) => {
+void t.test('a data directory of another cluster is refused, with the way out', fullSizeOnly, async (t) => {
   const place = freshPlace(t);
   place.write('test.yaml', config('separate', 'schedulers: 0\ncontrollers: 0'));
   t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
@@ -402,6 +403,7 @@ void t.test('a data directory of another cluster is refused, with the way out', 
 
 void t.test(
   'the store wants certificates, unless the config has it in clear text, and stays what it began as',
+  fullSizeOnly,
   async (t) => {
     const place = freshPlace(t);
     const alone = config('one', 'schedulers: 0\ncontrollers: 0').replace(

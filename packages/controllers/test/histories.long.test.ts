@@ -8,7 +8,7 @@ t.test('short histories', async (t) =>
 );
 t.test('long histories', async (t) =>
   testHistories(t, {
-    histories: Number(process.env['HISTORIES'] ?? sized({ small: 12, full: 2000 })),
+    histories: Number(process.env['HISTORIES'] ?? sized({ small: 6, full: 2000 })),
     steps: 12,
     threads: sized({ small: 1, full: 2 }),
   }),

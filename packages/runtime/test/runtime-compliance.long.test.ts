@@ -1,3 +1,4 @@
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/compliance';
 import { openInheritableFiles } from './support/leaked-descriptors.ts';
@@ -29,4 +30,4 @@ runtimeCompliance({
   otherUser: isRoot ? { uid: 65_534, gid: 65_533 } : undefined,
 });
 
-if (isRoot) await runAgain(import.meta.url, plainUser());
+if (isRoot && isFullSize) await runAgain(import.meta.url, plainUser());

@@ -1,5 +1,6 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { sampled } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import type { ContainerConfig, RuntimeNotice } from '@flotilla/cri';
 import { openImageLibrary } from '@flotilla/oci';
@@ -340,7 +341,7 @@ if (isRoot && withAll.skip === false && !isCopying) {
     become: ['unshare', '--mount', 'sh', '-c', overlay, 'sh'],
     env: { FLOTILLA_TEST_COPYING: 'yes' },
   };
-  for (const run of [userWithRange(), plainUser(), copying]) {
+  for (const run of sampled([plainUser(), userWithRange(), copying], 3)) {
     await runAgain(import.meta.url, { ...run, env: { ...run.env, FLOTILLA_TEST_ARCHIVES: archives } });
   }
 }

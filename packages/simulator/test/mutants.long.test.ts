@@ -9,7 +9,7 @@ const hunter = startHunter();
 t.teardown(() => hunter.close());
 
 t.test('each known bug is caught by the seed that is recorded for it, or by another', async (t) => {
-  for (const mutant of sampled(mutants, 6)) {
+  for (const mutant of sampled(mutants, 12)) {
     const { name } = mutant;
     const known = catchingSeeds[name];
     if (known === undefined) continue;

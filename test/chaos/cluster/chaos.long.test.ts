@@ -42,7 +42,7 @@ void t.test('a pod that runs twice is found', (t) => {
   t.end();
 });
 
-const rounds = sized({ small: 3, full: 50 });
+const rounds = sized({ small: 2, full: 50 });
 
 for (const [index, runtime] of runtimes.slice(0, sized({ small: 1, full: 2 })).entries()) {
   void t.test(`${rounds} rounds hold with the ${runtime} runtime`, { skip: hostsMissing() }, async (t) => {

@@ -20,7 +20,7 @@ export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> 
 
   await t.test('kill -9 of the leading brain under a stream of writes loses nothing, and writes go on', async (t) => {
     const gapsMs: number[] = [];
-    for (let round = 0; round < sized({ small: 3, full: 21 }); round++) {
+    for (let round = 0; round < sized({ small: 1, full: 21 }); round++) {
       const leader = await leadingBrain(cluster);
       const oldPid = cluster.pidOf(leader);
       // Keys of an earlier round would hide a loss.

@@ -3,6 +3,7 @@
  * same connection, on a resourceVersion that is still current. Only the fence can stop it.
  */
 import { join } from 'node:path';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { type EndpointSlice, endpointSlices } from '@flotilla/api';
 import {
   type ApiClient,
@@ -102,7 +103,7 @@ t.test("a deposed leader's write is refused with LeaderFenced, and changes nothi
   t.equal(revisionAfter, revisionBefore, 'the mod revision did not move');
 });
 
-t.test('without the compare in the transaction the same write would go through', async (t) => {
+t.test('without the compare in the transaction the same write would go through', fullSizeOnly, async (t) => {
   const mutation = { find: 'guards\\.flatMap\\(\\(\\{compares:?\\w*\\}\\)=>compares\\d*\\)', replace: '[]' };
   const cluster = await startCluster(t, { ...shape, env: mutatedEnvironment(mutation) });
   const { result, revisionBefore, revisionAfter } = await writeAfterLosing(t, cluster);

@@ -8,7 +8,7 @@ import { checkMedianTime } from '../support/timing.ts';
 const elections = { scheduler: 'kube-scheduler', controllers: 'kube-controller-manager' } as const;
 /** The default of `startCluster`. */
 const ttlSeconds = 5;
-const kills = sized({ small: 3, full: 9 });
+const kills = sized({ small: 1, full: 9 });
 
 export async function testLeaderFailover(t: Test, cluster: Cluster): Promise<void> {
   await kubectlOutput(cluster, 'apply', '-f', exampleManifest);

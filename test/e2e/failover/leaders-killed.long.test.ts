@@ -8,7 +8,7 @@ import { watchPods } from '../support/pod-history.ts';
 import { isAlive } from '../support/processes.ts';
 import { until } from '../support/until.ts';
 
-const kills = sized({ small: 6, full: 200 });
+const kills = sized({ small: 4, full: 200 });
 
 t.test(`over ${kills} kills at random moments exactly N pods are created for N replicas`, async (t) => {
   const randomness = seededRandomness(seed);

@@ -2,6 +2,7 @@
  * Two schedulers, of which one is killed or held up again and again while pods are being bound: no pod is bound twice, and no node gets
  * more than it can take. One that is held up still believes that it leads when it goes on, so then two schedule at once.
  */
+import { sized } from '@flotilla/base/test/support/test-run';
 import { type Pod, nodes, pods } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import t from 'tap';
@@ -9,7 +10,7 @@ import { type Teardown, startCluster } from '../support/cluster.ts';
 import { untilLed } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
-const nodeCount = 20;
+const nodeCount = sized({ small: 8, full: 20 });
 const podsPerNode = 20;
 const places = nodeCount * podsPerNode;
 const rounds = 6;

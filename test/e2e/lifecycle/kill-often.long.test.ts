@@ -11,7 +11,7 @@ import { missingTools } from '../support/tools.ts';
 
 const trial = await trySandbox();
 const program = fileURLToPath(new URL('kill-often.js', import.meta.url));
-const times = Number(process.env['KILLS'] ?? sized({ small: 3, full: 200 }));
+const times = Number(process.env['KILLS'] ?? sized({ small: 2, full: 200 }));
 
 function whyNot(): string | false {
   if (process.getuid?.() !== 0) return 'only root can give the test a machine of its own';

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fullSizeOnly, sampled } from '@flotilla/base/test/support/test-run';
 import type { Pod } from '@flotilla/api';
 import { processIdentity } from '@flotilla/cluster';
 import { trySandbox } from '@flotilla/runtime';
@@ -64,7 +65,7 @@ t.test(
     const cluster = await startCluster(t, smallCluster);
     const state = join(cluster.directory, '.flotilla/e2e');
     let pid = await startPod(cluster);
-    for (const damage of [ofEarlierBoot(stranger.pid ?? 0), () => '']) {
+    for (const damage of sampled([() => '', ofEarlierBoot(stranger.pid ?? 0)], 2)) {
       const supervisor = cluster.running().pid;
       process.kill(supervisor, 'SIGKILL');
       await until('no process is left', () => !isAlive(supervisor) && !isAlive(pid));
@@ -92,24 +93,28 @@ t.test(
   },
 );
 
-t.test('pods that are to be kept run on, and the next `flotilla up` has them', { skip }, async (t) => {
-  const cluster = await startCluster(t, { ...smallCluster, keepPods: true });
-  const pid = await startPod(cluster);
-  const before = await podIn(cluster);
-  await killUp(cluster);
-  t.ok(isAlive(pid));
-  await cluster.start();
-  await until('its node is ready again', async () => {
-    const { code, stdout } = await cluster.kubectl('get', 'nodes', '--no-headers');
-    return code === 0 && / Ready /.test(stdout);
-  });
-  const after = await podIn(cluster);
-  t.ok(isAlive(pid));
-  t.equal(after.status?.containerStatuses?.[0]?.containerID, before.status?.containerStatuses?.[0]?.containerID);
-  t.equal(after.status?.containerStatuses?.[0]?.restartCount, 0);
-  await cluster.kubectl('delete', 'pod', 'web', '--now');
-  await until('the pod has ended', () => !isAlive(pid));
-});
+t.test(
+  'pods that are to be kept run on, and the next `flotilla up` has them',
+  { skip: fullSizeOnly.skip || skip },
+  async (t) => {
+    const cluster = await startCluster(t, { ...smallCluster, keepPods: true });
+    const pid = await startPod(cluster);
+    const before = await podIn(cluster);
+    await killUp(cluster);
+    t.ok(isAlive(pid));
+    await cluster.start();
+    await until('its node is ready again', async () => {
+      const { code, stdout } = await cluster.kubectl('get', 'nodes', '--no-headers');
+      return code === 0 && / Ready /.test(stdout);
+    });
+    const after = await podIn(cluster);
+    t.ok(isAlive(pid));
+    t.equal(after.status?.containerStatuses?.[0]?.containerID, before.status?.containerStatuses?.[0]?.containerID);
+    t.equal(after.status?.containerStatuses?.[0]?.restartCount, 0);
+    await cluster.kubectl('delete', 'pod', 'web', '--now');
+    await until('the pod has ended', () => !isAlive(pid));
+  },
+);
 
 const trial = await trySandbox();
 
@@ -126,7 +131,7 @@ t.test(
     t.equal(before.length, 1);
     const askApiServer = 'curl -sk https://kubernetes.default/version';
 
-    for (const end of [killUp, () => cluster.stop()]) {
+    for (const end of sampled([() => cluster.stop(), killUp], 2)) {
       await end(cluster);
       await cluster.start();
       await until('the pod reaches the cluster by name', async () => {

@@ -1,6 +1,6 @@
 /** The upkeep that a local cluster shares with one of machines: certificates that renew while it runs, and `node remove`. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { eventually } from '../machines/machines.ts';
@@ -46,7 +46,7 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     t.notMatch(await sh('flotilla status'), 'node-2');
     await sh('flotilla down; flotilla up --config upkeep.yaml --detach');
     t.equal(await sh('flotilla get nodes | cut -d " " -f 1'), 'NAME\nnode-1');
-    if (!sized({ small: false, full: true })) return;
+    if (!isFullSize) return;
     await sh('flotilla down; rm .flotilla/upkeep/removed-nodes; flotilla up --config upkeep.yaml --detach');
     t.match(await sh('flotilla get nodes'), /\nnode-2 +Ready/);
     t.match(await asRemovedNode(), /Unauthorized/, 'the old key is refused after the name is used again');

@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../support/cluster.ts';
 import { missingTools, oldestNode } from '../support/tools.ts';
@@ -41,7 +42,7 @@ t.test('a cluster on the oldest Node', { skip }, async (t) => {
     t.strictSame(cluster.running().processes, before, 'none was started again');
   });
 
-  await t.test('another Node leaves alone what this one kept of compiled code', async (t) => {
+  await t.test('another Node leaves alone what this one kept of compiled code', fullSizeOnly, async (t) => {
     await cluster.stop();
     const filesKept = (): number => readdirSync(temporary, { recursive: true }).filter(isKeptCode).length;
     const before = filesKept();

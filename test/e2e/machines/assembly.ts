@@ -1,6 +1,6 @@
 /** The cluster that `init` and `join` create. */
 import { nodes } from '@flotilla/api';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import { flotillaCommand } from '../support/cluster.ts';
 import { type MachineCluster, eventually, printedJoinString, isReady, membersOf, stateDirectory } from './machines.ts';
@@ -40,7 +40,7 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
     t.match(stderr, /is already server a of a cluster: run the command on the new machine/);
   });
 
-  if (sized({ small: false, full: true })) {
+  if (isFullSize) {
     await t.test('a firewall before a kubelet is named by status, and by the API server', async (t) => {
       const unblock = await hosts.blockPort(worker.host, 'tcp', 10_250);
       t.teardown(unblock);

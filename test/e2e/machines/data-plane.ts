@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { events, ingresses, persistentVolumes, services } from '@flotilla/api';
 import { makeCertificate } from '@flotilla/base/certificate';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
 import { internetAddress } from '../../hosts/network.ts';
@@ -42,7 +42,7 @@ interface Bench extends MachineCluster {
 export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<void> {
   const bench = await openBench(t, cluster);
   await testPods(t, bench);
-  if (sized({ small: false, full: true })) await testEveryServer(t, bench);
+  if (isFullSize) await testEveryServer(t, bench);
   await testLoadBalancers(t, bench);
   await testIngress(t, bench);
   await testPolicies(t, bench);
@@ -68,7 +68,7 @@ async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
   await host.sh('iptables -P FORWARD DROP');
   const join = async (): Promise<Machine> =>
     startMachine(host, 'join', await createToken(a, 'worker'), '--runtime=containerd');
-  if (sized({ small: false, full: true })) {
+  if (isFullSize) {
     await t.test('join names the port that the pod network lacks', async (t) => {
       const unblock = await hosts.blockPort(host, 'udp', 4789);
       const { daemon } = await join();
@@ -285,7 +285,7 @@ async function testIngress(t: Test, bench: Bench): Promise<void> {
     await kubectl('delete', '--ignore-not-found', 'ingress', 'secure');
   });
 
-  await t.test('the ingress add-on is disabled and enabled on all machines', async (t) => {
+  await t.test('the ingress add-on is disabled and enabled on all machines', fullSizeOnly, async (t) => {
     const [a, b] = bench.servers;
     const untilPortIsFree = () =>
       eventually('port 80 is free again', async () => {
@@ -328,7 +328,7 @@ async function testPolicies(t: Test, { webPods: [onA, onW, onX], kubectl, inPod 
 }
 
 async function testVolumes(t: Test, { api, worker, x, kubectl, inPod }: Bench): Promise<void> {
-  await t.test("a claim gets a directory on its pod's machine, which goes with the claim", async (t) => {
+  await t.test("a claim gets a directory on its pod's machine, which goes with the claim", fullSizeOnly, async (t) => {
     const template = webTemplate('db', ['w', 'x'], {
       tolerations,
       volumeMounts: [{ name: 'data', mountPath: '/data' }],

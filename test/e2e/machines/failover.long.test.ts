@@ -3,7 +3,7 @@
  * injected only at full size; each result shows what was measured.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import { machineTimings } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
@@ -29,7 +29,7 @@ void t.test('the timings leave room for a pause of 5 s, and for a move within 20
   t.ok(storeElectionSeconds + electionTtlSeconds + grace + podEvictionSeconds + podStartSeconds < 20);
 });
 
-if (sized({ small: false, full: true })) {
+if (isFullSize) {
   void t.test('faults of machines', { skip: hostsMissing() }, testFaults);
   void t.test('a Swarm of three machines', { skip: hostsMissing() || skipWithout('docker-cli') }, testSwarm);
 }

@@ -1,5 +1,6 @@
 /** Killed processes, restarts, and machines that go. It takes the cluster apart, so it comes last. */
 import { existsSync } from 'node:fs';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { nodes } from '@flotilla/api';
 import type { Test } from 'tap';
 import {
@@ -41,7 +42,7 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
     t.notOk((await nodeNames(api)).includes('w'));
   });
 
-  await t.test('with a dead server, only that one can be removed', async (t) => {
+  await t.test('with a dead server, only that one can be removed', fullSizeOnly, async (t) => {
     await c.host.powerOff();
     await eventually('the other two serve', async () => (await membersOf(a)).length === 3);
     t.match(await b.host.flotilla('leave'), { code: 1, stderr: /would depend on c, which does not answer/ });
@@ -52,7 +53,7 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
     t.notMatch(await a.host.sh('flotilla get pods'), 'sleeper-c');
   });
 
-  await t.test('a server leaves, and the last one only by force', async (t) => {
+  await t.test('a server leaves, and the last one only by force', fullSizeOnly, async (t) => {
     t.match(await b.host.flotilla('leave'), { code: 0 });
     t.equal(await tracesOn(b.host), '');
     t.same(await membersOf(a), ['a voter']);

@@ -1,7 +1,7 @@
 /** `init` and `join` where something is wrong or unusual. The scenarios that need a cluster of their own run at full size. */
 import { existsSync, readFileSync } from 'node:fs';
 import { secrets } from '@flotilla/api';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { sourceFile } from '../../hosts/commands.ts';
 import type { Host } from '../../hosts/host.ts';
@@ -26,7 +26,7 @@ import {
 const skip = hostsMissing();
 
 function scenario(title: string, run: (t: Test, hosts: Hosts) => Promise<void>, ...tools: readonly string[]): void {
-  if (!sized({ small: false, full: true })) return;
+  if (!isFullSize) return;
   void t.test(title, { skip: skip || missingTools(...tools) }, async (t) => run(t, await openHosts(t)));
 }
 

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { type Pod, configMaps, nodes, pods, secrets } from '@flotilla/api';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import { createSocketFactory } from '@flotilla/linux';
 import { busyboxEntries, openPrivateRegistry, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
@@ -94,7 +94,7 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     );
   });
 
-  if (sized({ small: false, full: true })) {
+  if (isFullSize) {
     await t.test('an image that a server has pulled with credentials is not shared', async (t) => {
       const { image, secret } = await openPrivateRegistry(t);
       await allowRegistry(t, b, new URL(`http://${image}`));
@@ -114,7 +114,7 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     const added = readdirSync(a.host.path(blobs)).filter((hex) => !before.includes(hex));
     t.equal(added.length, 3, 'manifest, config and layer are copied when the command returns');
     for (const hex of added) writeFileSync(join(a.host.path(blobs), hex), 'damaged');
-    const losesPower = sized({ small: false, full: true });
+    const losesPower = isFullSize;
     await (losesPower ? c.host.powerOff() : c.host.sh(`rm -r ${blobs}`));
     t.same(await onWorkers('app', 'Never'), ['third', 'third']);
     if (!losesPower) return;

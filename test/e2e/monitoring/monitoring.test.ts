@@ -1,7 +1,7 @@
 /** Every component is scraped as those of Kubernetes are. At full size the pods have a sandbox, and a real Prometheus scrapes too. */
 import { readFileSync } from 'node:fs';
 import { jobs, pods } from '@flotilla/api';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { clientOf, kubectlOutput, pollApi } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
@@ -32,8 +32,7 @@ function shapeOf(page: string, name: string) {
 }
 
 t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
-  const isFull = sized({ small: false, full: true });
-  const monitored = await startMonitored(t, isFull ? 'sandbox' : 'process');
+  const monitored = await startMonitored(t, isFullSize ? 'sandbox' : 'process');
   const { cluster, targets } = monitored;
   const client = await clientOf(cluster);
   await pollApi('one Job is complete and the other runs', async () => {
@@ -79,7 +78,7 @@ t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
     t.match(pages.get('scheduler/metrics'), 'leader_election_master_status{name="kube-scheduler"} 1');
   });
 
-  if (!isFull) return;
+  if (!isFullSize) return;
   await t.test('Prometheus scrapes and evaluates rules', { skip: missingTools('prometheus') }, (t) =>
     testPrometheus(t, monitored),
   );

@@ -2,6 +2,7 @@
 import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { trySandbox } from '@flotilla/runtime';
@@ -125,4 +126,6 @@ t.test('the machine reaches the cluster of an ordinary user', { skip }, (t) =>
 );
 
 const skipRoot = process.getuid?.() === 0 ? skip : 'only root can run it';
-t.test('the machine reaches the cluster of root', { skip: skipRoot }, (t) => testMachineAccess(t, { keepsRoot: true }));
+t.test('the machine reaches the cluster of root', { skip: fullSizeOnly.skip || skipRoot }, (t) =>
+  testMachineAccess(t, { keepsRoot: true }),
+);

@@ -1,7 +1,7 @@
 /** The promise of `docs/security.md`, under attack by pods that Pod Security `baseline` admits. */
 import { readlinkSync } from 'node:fs';
 import t, { type Test } from 'tap';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, isFullSize, sized } from '@flotilla/base/test/support/test-run';
 import { delegatedCgroup } from '@flotilla/linux';
 import { withImageTools } from '@flotilla/oci/test/support/image-bench';
 import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
@@ -34,7 +34,7 @@ async function attack(t: Test, outside: Arena): Promise<void> {
       [],
     );
   });
-  if (arena.kind === 'root' && sized({ small: true, full: false })) return;
+  if (arena.kind === 'root' && !isFullSize) return;
   await t.test("Secret volumes lie in memory, and no record on disk holds a Secret's value", (t) =>
     checkSecrets(t, arena),
   );
@@ -84,7 +84,7 @@ await t.test('the default cluster of root, with cgroups', { skip: skip || (!isRo
   await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
 });
 
-await t.test('a node on containerd', { skip: skip || withContainerd.skip }, async (t) => {
+await t.test('a node on containerd', { skip: fullSizeOnly.skip || skip || withContainerd.skip }, async (t) => {
   await attack(t, {
     cluster: await startContainerdCluster(t, { 'pod-max-pids': 400, 'allow-localhost-registries': true }),
     image,

@@ -1,4 +1,4 @@
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 
 /** The statistic for measured times and rates: a few disturbed samples don't move it, and a regression moves them all. */
@@ -15,6 +15,6 @@ export function checkMedianTime(
   { timesMs, limitMs }: { readonly timesMs: readonly number[]; readonly limitMs: number },
 ): void {
   const report = `${what} took ${timesMs.map(Math.round).join(', ')} ms`;
-  if (sized({ small: true, full: false })) t.comment(report);
+  if (!isFullSize) t.comment(report);
   else t.ok(median(timesMs) < limitMs, `${report}, at the median less than ${limitMs}`);
 }

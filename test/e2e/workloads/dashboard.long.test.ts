@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { kubeconfigOf, loadKubeconfig } from '@flotilla/api-client';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
 import { type Locator, type Page, chromium } from 'playwright-core';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
@@ -13,7 +13,7 @@ import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
 /** A row has more than four elements, so a table that drew all rows would have over 1,000 at either size. */
-const manyPods = sized({ small: 250, full: 1000 });
+const manyPods = 1000;
 
 /** Starts a command of `flotilla` that runs until the test ends. Returns a function that gives its output so far. */
 function startCommand(t: Test, ...args: string[]): () => string {
@@ -50,8 +50,7 @@ async function fitsScreens(t: Test, page: Page, name: string): Promise<void> {
 t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t) => {
   const cluster = await startCluster(t, {
     ...smallCluster,
-    processes: 'separate',
-    brains: 3,
+    ...(isFullSize && { processes: 'separate', brains: 3 }),
     monitorGraceSeconds: 300,
   });
   const kubectl = async (words: string, input = ''): Promise<string> => {
@@ -177,6 +176,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
 
   await t.test(
     `it goes on after the API server was killed, and draws ${manyPods} pods with few elements`,
+    fullSizeOnly,
     async (t) => {
       await page.goto(`${link}#/pods`);
       await shows(t, region('Pods'), 'Pods 4');
@@ -198,7 +198,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     },
   );
 
-  await t.test('a member that does not answer is down', async (t) => {
+  await t.test('a member that does not answer is down', fullSizeOnly, async (t) => {
     await follow('Overview');
     cluster.kill('brain-3', 'SIGSTOP');
     t.teardown(() => cluster.kill('brain-3', 'SIGCONT'));

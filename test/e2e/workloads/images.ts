@@ -1,6 +1,7 @@
 /** Common images and servers in a cluster of an ordinary user: containers with other users, port 80, updates without failed requests. */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import {
   buildImage,
@@ -120,7 +121,7 @@ export async function testImages(t: Test, cluster: Cluster): Promise<void> {
     t.equal(await fetchText(await expose(cluster, 'root')), 'from root');
   });
 
-  await t.test('three replicas listen on port 80: busybox, Python, and a server in Go', async (t) => {
+  await t.test('three replicas listen on port 80: busybox, Python, and a server in Go', fullSizeOnly, async (t) => {
     const servers = [
       { name: 'busybox', image: `${host}/busybox:1`, command: ['httpd', '-f', '-p', '80', '-h', '/bin'], path: 'sh' },
       { name: 'python', image: 'none', command: ['python3', '-m', 'http.server', '80'], path: '' },

@@ -1,4 +1,5 @@
 /** kubectl uses our OpenAPI documents (old ones use v2) to validate, to compute patches and to explain. */
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { parseJson, startCluster } from '../support/cluster.ts';
 import { type Kubectl, createKubectl, hasKubectl, kubectlBinaries } from '../support/kubectl.ts';
@@ -26,7 +27,7 @@ spec:
 const before = manifest('{name: KEPT, value: "1"}, {name: GONE, value: "1"}', '{name: http, containerPort: 80}');
 const after = manifest('{name: KEPT, value: "2"}', '{name: http, containerPort: 80}, {name: more, containerPort: 81}');
 
-for (const binary of kubectlBinaries()) {
+for (const binary of sized({ small: kubectlBinaries().slice(0, 1), full: kubectlBinaries() })) {
   void t.test(binary, async (t) => {
     const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, cluster.admin, binary);
     t.teardown(() => kubectl.remove());

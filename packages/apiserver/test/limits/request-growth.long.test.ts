@@ -1,5 +1,6 @@
 /** Four times the request, at most about four times the work, whatever the request holds. Each kind: `kind-growth.long.test.ts`. */
 // First, so that it counts all that is loaded after it.
+import { sampled } from '@flotilla/base/test/support/test-run';
 import '../support/work.ts';
 import { decodeBody, kinds } from '@flotilla/api';
 import t from 'tap';
@@ -48,7 +49,7 @@ const patches = {
 
 const pods = kinds.find(({ kind }) => kind === 'Pod');
 
-for (const [name, { form, bodyOf }] of Object.entries(patches)) {
+for (const [name, { form, bodyOf }] of sampled(Object.entries(patches), 2)) {
   t.test(`a patch with ${name}`, async (t) => {
     if (!pods) return t.fail('no pods');
     const inputOf = (size: number) => ({
@@ -153,7 +154,7 @@ const protobufBodies = {
     Buffer.concat([protobufBody('Pod', Buffer.alloc(0)), times(size, () => field(1, field(2, 'Pod')))]),
 } satisfies Record<string, (size: number) => Buffer>;
 
-for (const [name, bodyOf] of Object.entries(protobufBodies)) {
+for (const [name, bodyOf] of sampled(Object.entries(protobufBodies), 2)) {
   t.test(`protobuf: ${name}`, async (t) => {
     t.same(await growth(2_000, bodyOf, readProtobuf), []);
   });
@@ -170,7 +171,7 @@ const yamlBodies = {
 const readYaml = (text: string): Promise<string> =>
   readObject('application/yaml', () => Promise.resolve(Buffer.from(text)));
 
-for (const [name, bodyOf] of Object.entries(yamlBodies)) {
+for (const [name, bodyOf] of sampled(Object.entries(yamlBodies), 2)) {
   t.test(`YAML: ${name}`, async (t) => {
     t.same(await growth(2_000, bodyOf, readYaml), []);
   });

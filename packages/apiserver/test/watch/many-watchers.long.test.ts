@@ -6,7 +6,7 @@ import { startCluster } from '../support/cluster.ts';
 import { configMap, configMaps } from '../support/objects.ts';
 
 const objectCount = 4_900;
-const watcherCount = sized({ small: 50, full: 200 });
+const watcherCount = sized({ small: 20, full: 200 });
 const cluster = await startCluster();
 t.teardown(() => cluster.stop());
 

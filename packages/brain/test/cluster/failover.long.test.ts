@@ -1,6 +1,7 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type etcdserverpb, toSafeInteger } from '@flotilla/wire';
 import {
@@ -222,7 +223,7 @@ t.test('a member that was away longer than the log reaches back catches up by sn
   t.strictSame(await missingFrom(client, new Map([...stream.acknowledged, ['after', 0]])), []);
 });
 
-t.test('a member that comes back under load gets one snapshot, and from then on the log', async (t) => {
+t.test('a member that comes back under load gets one snapshot, and from then on the log', fullSizeOnly, async (t) => {
   const plan = await planCluster(3, { 'snapshot-count': 50, 'snapshot-catchup-entries': 10 });
   const { members, clients } = await openProcesses(t, plan);
   const leader = await leaderOf(clients);
@@ -284,7 +285,7 @@ t.test('watches go on through the snapshot that a member gets after a long sleep
   watch.close();
 });
 
-t.test('a lease expires although the leader dies, and not before its time', async (t) => {
+t.test('a lease expires although the leader dies, and not before its time', fullSizeOnly, async (t) => {
   const plan = await planCluster(3);
   const { members, clients } = await openProcesses(t, plan);
   const leader = await leaderOf(clients);

@@ -1,6 +1,6 @@
 /** A cluster of real processes whose members come and go, and clients that write to it all the while. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { BrainOptionValues } from '@flotilla/brain';
 import { fromUnsignedId, openChannel, toId } from '@flotilla/wire';
@@ -150,7 +150,7 @@ export function startWriting(t: Test, live: LiveCluster): { readonly acknowledge
         await members[(worker + i) % members.length]?.client.kv.Put({ key: key(name) }, { timeoutMs: 3000 });
         acknowledged.push(name);
         // Without a pause the writers take both cores, also while members start.
-        if (sized({ small: true, full: false })) await delay(5);
+        if (!isFullSize) await delay(5);
       } catch {
         // Not acknowledged: it may or may not be there.
         await delay(10);

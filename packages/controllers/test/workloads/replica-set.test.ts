@@ -1,3 +1,4 @@
+import { sized } from '@flotilla/base/test/support/test-run';
 import { type Pod, type ReplicaSet, deployments, pods, replicaSets } from '@flotilla/api';
 import { type ApiClient, apiUnreachable, clientOver } from '@flotilla/api-client';
 import { OperatingError, type Randomness, seededRandomness, sleep } from '@flotilla/base';
@@ -161,7 +162,7 @@ function lateClient(cluster: Cluster, random: Randomness): ApiClient {
 }
 
 t.test('exactly so many pods are ever made, whatever leaders die and whatever is lost or late', async (t) => {
-  for (let seed = 1; seed <= 15; seed++) {
+  for (let seed = 1; seed <= sized({ small: 5, full: 15 }); seed++) {
     const cluster = await startCluster({ seed });
     const random = seededRandomness(seed);
     const { history, elections } = cluster.server;

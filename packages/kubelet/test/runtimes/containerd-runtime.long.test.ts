@@ -1,6 +1,7 @@
 import { mkdirSync, readFileSync, readdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { events, nodes, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { type ComplianceOptions, createBench, runtimeCompliance } from '@flotilla/cri/compliance';
@@ -182,15 +183,19 @@ t.test('a pod whose CNI cache a power loss has emptied can be stopped', withCont
   await test.resolves(bench.runtime.stopPodSandbox({ pod_sandbox_id: id }));
 });
 
-t.test('a containerd that was killed comes back to its pods, and the kubelet to it', withContainerd, async (test) => {
-  const bench = await openContainerdKubelet(test);
-  await bench.createPod('steady', { containers: [container(testImage)] });
-  const before = await bench.podUntil('steady', isReady);
-  containerd.restart();
-  await bench.createPod('next', {
-    containers: [container(testImage, { command: sh('grep -w next /etc/hosts; exec sleep 3600') })],
-  });
-  await bench.podUntil('next', isReady);
-  const after = await bench.pod('steady');
-  test.same(after?.status?.containerStatuses, before.status?.containerStatuses);
-});
+t.test(
+  'a containerd that was killed comes back to its pods, and the kubelet to it',
+  { skip: fullSizeOnly.skip || withContainerd.skip },
+  async (test) => {
+    const bench = await openContainerdKubelet(test);
+    await bench.createPod('steady', { containers: [container(testImage)] });
+    const before = await bench.podUntil('steady', isReady);
+    containerd.restart();
+    await bench.createPod('next', {
+      containers: [container(testImage, { command: sh('grep -w next /etc/hosts; exec sleep 3600') })],
+    });
+    await bench.podUntil('next', isReady);
+    const after = await bench.pod('steady');
+    test.same(after?.status?.containerStatuses, before.status?.containerStatuses);
+  },
+);

@@ -4,6 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { events } from '@flotilla/api';
 import { buildImage, copyImage, openRegistry, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
@@ -83,7 +84,7 @@ async function checkAll(t: Test): Promise<void> {
   ];
   const shape = { ...smallCluster, ...longTimeouts, runtime: 'sandbox' } as const;
 
-  await t.test('the sandbox of root differs as listed', async (t) => {
+  await t.test('the sandbox of root differs as listed', fullSizeOnly, async (t) => {
     const cluster = await startCluster(t, { ...shape, keepsRoot: true });
     compare(t, { containerd, sandbox: await observe(cluster, image) }, ofMachine);
   });
@@ -109,7 +110,7 @@ async function checkAll(t: Test): Promise<void> {
     }
   });
 
-  await t.test('the sandbox of a user without subordinate ids differs as listed', async (t) => {
+  await t.test('the sandbox of a user without subordinate ids differs as listed', fullSizeOnly, async (t) => {
     const cluster = await startCluster(t, { ...shape, uid: Number(plainUid) });
     compare(t, { containerd, sandbox: await observe(cluster, image) }, [...ofMachine, 'rootless', 'one uid']);
     const advice = await eventMessage(cluster, 'reason=OnlyOneUser');

@@ -1,4 +1,4 @@
-/** Every rule of this folder, on each runtime that can: one cluster a runtime. The small size has all only on the default runtime. */
+/** Every rule of this folder, on each runtime that can: one cluster a runtime. The small size has a sample, most of it on the default runtime. */
 import t from 'tap';
 import { sampled } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
@@ -33,7 +33,7 @@ for (const runtime of ['process', 'sandbox', 'containerd'] as const) {
         : { cluster: await startCluster(t, { ...smallCluster, runtime }), image: 'none' };
     const own = rules.filter(({ name, on }) => (on?.includes(runtime) ?? true) && new RegExp(chosenRule).test(name));
     await Promise.all(
-      (runtime === 'sandbox' || chosenRule !== '' ? own : sampled(own, 5)).map((rule) =>
+      (chosenRule === '' ? sampled(own, runtime === 'sandbox' ? 2 : 8) : own).map((rule) =>
         t.test(rule.name, { buffered: true }, (t) => checkRule(t, rule, { ...bench, kubectl: 'kubectl' })),
       ),
     );
