@@ -6,10 +6,20 @@
  * Cached code runs with this user's rights, so it is kept only in a directory that belongs to this user and that nobody
  * else can enter. V8 does not check the code, so each file ends with a checksum.
  */
-import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { cachedDataVersionTag } from 'node:v8';
 import { Script } from 'node:vm';
 import * as zlib from 'node:zlib';
@@ -98,7 +108,19 @@ function keep(path: string, code: Buffer): void {
   try {
     writeFileSync(`${path}.${process.pid}`, Buffer.concat([code, sum]), { mode: 0o600 });
     renameSync(`${path}.${process.pid}`, path);
+    removeOldest(dirname(path));
   } catch {
     // The disk is full, or the write is not permitted.
   }
+}
+
+/** Each version of Flotilla and of Node adds some 30 files, of 1 to 4 MB. */
+const maxFiles = 100;
+
+function removeOldest(directory: string): void {
+  const files = readdirSync(directory).map((name) => {
+    const path = join(directory, name);
+    return { path, writtenMs: statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0 };
+  });
+  for (const { path } of files.sort((a, b) => b.writtenMs - a.writtenMs).slice(maxFiles)) rmSync(path, { force: true });
 }

@@ -1,6 +1,6 @@
 /** Code that is kept between runs: whose it must be, and that nothing depends on it. */
 import { execFile } from 'node:child_process';
-import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -59,6 +59,17 @@ t.test('another version has code of its own', async (t) => {
   t.equal(await place.run('b'), 'version b at there');
   t.equal(await place.run('a'), 'version a at there');
   t.equal((await place.kept()).length, 2);
+});
+
+t.test('the oldest code makes room', async (t) => {
+  const place = await makePlace(t);
+  await place.run('a');
+  const [oldest = ''] = await place.kept();
+  await utimes(join(place.directory, oldest), 0, 0);
+  for (let i = 0; i < 99; i++) await writeFile(join(place.directory, `other-${i}`), '');
+  await place.run('b');
+  const kept = await place.kept();
+  t.same([kept.length, kept.includes(oldest)], [100, false]);
 });
 
 t.test('damaged code is not taken, and replaced', async (t) => {
