@@ -309,6 +309,7 @@ export {
   nodeVolumesPath,
   provisionedByAnnotation,
   removedVolumesAnnotation,
+  volumeDirectoryName,
   volumeNodeLabel,
 } from './volume/local-provisioner.ts';
 export {

@@ -72,6 +72,8 @@ export interface KubeletOptions {
   readonly podRoutes?: PodRouteSettings | undefined;
   /** Absolute path of the node's volumes of the built-in provisioner. Default: the node keeps none. */
   readonly volumeDirectory?: string | undefined;
+  /** Absolute path of the built-in provisioner's volumes, where all nodes share a machine. Default: each volume's own path. */
+  readonly sharedVolumeDirectory?: string | undefined;
   /** Holds the sockets and mounts of CSI drivers. Default: `dataDirectory`. */
   readonly csiDirectory?: string | undefined;
   /** DNS settings for the pods' /etc/resolv.conf. Default: the runtime's. */
@@ -245,6 +247,7 @@ function managePods(options: MeteredOptions, { csi, events, clock, ...admitting 
     node: admitting.node,
     metrics: options.ownMetrics,
     dns,
+    sharedVolumeDirectory: options.sharedVolumeDirectory,
     staticPodPath,
     imageFallback,
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,

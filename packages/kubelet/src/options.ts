@@ -102,6 +102,11 @@ export const kubeletOptions = {
     placeholder: 'DIRECTORY',
     help: "Keep the node's PersistentVolumes of the built-in provisioner here; needs root, and --node-volumes on the controller manager",
   },
+  'local-volume-directory': {
+    kind: 'string',
+    placeholder: 'DIRECTORY',
+    help: "Find the built-in provisioner's volumes here, even if they were made elsewhere; as the controller manager's flag",
+  },
   'csi-dir': {
     kind: 'string',
     placeholder: 'DIRECTORY',

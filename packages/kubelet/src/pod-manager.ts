@@ -47,6 +47,7 @@ export interface PodManagerOptions {
   readonly dns: NodeDns | undefined;
   readonly podsDirectory: string;
   readonly logsDirectory: string;
+  readonly sharedVolumeDirectory: string | undefined;
   readonly staticPodPath: string | undefined;
   readonly imageFallback: boolean;
   readonly seccompDefault: boolean;
@@ -109,6 +110,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
         metrics: options.metrics.volumes,
         tokens,
         directories,
+        sharedVolumeDirectory: options.sharedVolumeDirectory,
         fileOwners,
         mountsImages,
         node,

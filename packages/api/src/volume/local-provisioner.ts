@@ -20,3 +20,13 @@ export function isReclaimable({ metadata, status }: PersistentVolume): boolean {
   if (metadata.annotations?.[provisionedByAnnotation] !== localProvisioner || status?.phase === 'Bound') return false;
   return metadata.deletionTimestamp !== undefined || status?.phase === 'Released';
 }
+
+/**
+ * The name of a volume's directory, if the built-in provisioner has made it. Only the name counts, because the directory that holds all
+ * volumes may have been moved or copied. A user who can write a PersistentVolume can't name another's directory, or any other path.
+ */
+export function volumeDirectoryName({ metadata, spec }: PersistentVolume): string | undefined {
+  if (metadata.annotations?.[provisionedByAnnotation] !== localProvisioner) return undefined;
+  const name = (spec.hostPath ?? spec.local)?.path.split(/[/\\]/).at(-1) ?? '';
+  return name.startsWith(`${metadata.name}_`) ? name : undefined;
+}

@@ -86,6 +86,7 @@ function localOptions(input: PlanInput): KubeletOptions {
   const serving = certificate(input, servingId(input.machine.name));
   return {
     ...(runtime?.type === 'process' ? { 'runtime-advice': runtime.advice } : sandboxOptions(input)),
+    'local-volume-directory': input.state.volumes,
     'tls-cert-file': serving.certificate,
     'tls-private-key-file': serving.key,
   };

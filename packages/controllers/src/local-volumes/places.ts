@@ -1,6 +1,6 @@
 /** The two places of a volume's directory: the machine that all nodes share, or the node of the claim's first pod. */
 import { chmod, mkdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import {
   type Node,
   type PersistentVolume,
@@ -9,6 +9,7 @@ import {
   nodes,
   removedVolumesAnnotation,
   selectedNodeAnnotation,
+  volumeDirectoryName,
   volumeNodeLabel,
 } from '@flotilla/api';
 import type { Caches } from '../caches/caches.ts';
@@ -37,10 +38,9 @@ export function sharedMachine({ directory, remove }: LocalVolumes): VolumePlace 
       await chmod(path, 0o777);
       return { source: { hostPath: { path, type: 'DirectoryOrCreate' } } };
     },
-    async remove({ spec }) {
-      const path = spec.hostPath?.path ?? '';
-      // A user who can write a volume must not be able to choose the directory that is removed.
-      if (dirname(path) === directory) await remove(path);
+    async remove(volume) {
+      const name = volumeDirectoryName(volume);
+      if (name !== undefined) await remove(join(directory, name));
       return true;
     },
   };

@@ -3,15 +3,15 @@
  * of released ones. A directory is removed only on the word of its PersistentVolume, never because there is none.
  */
 import { chmodSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import {
   type Node,
-  type PersistentVolume,
   isReclaimable,
   nodeVolumesPath,
   nodes,
   persistentVolumes,
   removedVolumesAnnotation,
+  volumeDirectoryName,
   volumeNodeLabel,
 } from '@flotilla/api';
 import { type ApiClient, createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
@@ -43,7 +43,8 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
   const reconcile = async (_: string, signal: AbortSignal): Promise<void> => {
     const removed: string[] = [];
     for (const volume of informer.list()) {
-      const path = pathOf(volume, directory);
+      const name = volumeDirectoryName(volume);
+      const path = name === undefined ? undefined : join(directory, name);
       if (!isReclaimable(volume)) {
         if (path !== undefined && !existsSync(path)) makeVolume(path);
       } else if (volume.spec.persistentVolumeReclaimPolicy === 'Delete') {
@@ -75,12 +76,6 @@ function linkDirectory(directory: string): void {
   rmSync(draft, { force: true });
   symlinkSync(directory, draft);
   renameSync(draft, nodeVolumesPath);
-}
-
-/** A user who can write a PersistentVolume must not be able to name another's directory, or any other path. */
-function pathOf({ metadata, spec }: PersistentVolume, directory: string): string | undefined {
-  const name = basename(spec.local?.path ?? '');
-  return name.startsWith(`${metadata.name}_`) ? join(directory, name) : undefined;
 }
 
 function makeVolume(path: string): void {

@@ -44,6 +44,7 @@ export interface PodVolumesOptions {
   readonly metrics: Pick<VolumeMetrics, 'mount'>;
   readonly tokens: PodTokens;
   readonly directories: PodDirectories;
+  readonly sharedVolumeDirectory: string | undefined;
   /** Undefined if all containers run as one user. */
   readonly fileOwners: FileOwners | undefined;
   /** True if the runtime supports image volumes. */
@@ -150,7 +151,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       return path;
     };
     if (bound) {
-      const { path, takesGroup } = prepareClaimedPath(bound.persistentVolume);
+      const { path, takesGroup } = prepareClaimedPath(bound.persistentVolume, options.sharedVolumeDirectory);
       if (!takesGroup || volume.persistentVolumeClaim?.readOnly === true) return path;
       return shared(path, { unlessGiven: fsGroupChangePolicy === 'OnRootMismatch' });
     }

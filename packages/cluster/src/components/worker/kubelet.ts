@@ -106,6 +106,7 @@ export const kubelet: Daemon<typeof table> = {
         podCidr,
         ipv6,
         podRoutes: network.routes,
+        sharedVolumeDirectory: flags['local-volume-directory'] && resolve(flags['local-volume-directory']),
         volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
         csiDirectory: flags['csi-dir'],
         dns: {
