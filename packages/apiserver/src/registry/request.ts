@@ -22,7 +22,7 @@ export interface WriteContext extends RequestContext {
   readonly fieldValidation: FieldValidation;
   /** The options as the client gave them, for webhooks and policies. */
   readonly options?: object;
-  /** Whether the write carries out an order that was admitted already, such as an eviction. */
+  /** Whether the write carries out an order that was admitted already, such as an eviction, or is part of the bootstrap. */
   readonly isConsequence?: boolean;
   /** Adds a `Warning` header to the response. */
   readonly warn: (text: string) => void;

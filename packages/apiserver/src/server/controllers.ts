@@ -19,12 +19,14 @@ export async function bootstrap(core: Core, abort: AbortSignal | undefined): Pro
   const signal = AbortSignal.any([tasks.signal, ...(abort ? [abort] : [])]);
   // Many concurrent writes listen to it.
   setMaxListeners(0, signal);
+  // A webhook can't be reached before an API server is ready, so these writes pass no admission.
+  const context = { ...systemContext(signal), isConsequence: true };
   const backoff = createBackoff({ initialMs: 100, maxMs: 2_000 }, core.randomness);
   for (;;) {
     try {
       signal.throwIfAborted();
       // A cache that waits for the store ignores the caller's signal.
-      await unlessAborted(ensureSystemObjects(core, systemContext(signal)), signal);
+      await unlessAborted(ensureSystemObjects(core, context), signal);
       break;
     } catch (error) {
       if (signal.aborted || failureOf(error).isBug) throw error;
