@@ -28,15 +28,17 @@ export async function statusText(choice: KubeconfigChoice, program: ProgramConte
 }
 
 async function localStatus(choice: ClusterChoice): Promise<string> {
+  const running = chooseRunning(choice);
   const { cluster, configFile, server, brainEndpoints, storeCredential, kubeconfig, processes, ready, pods, pid } =
-    chooseRunning(choice);
+    running;
   const admin = await openAdminClients({ kubeconfig, store: { endpoints: brainEndpoints, tls: storeCredential } });
   try {
     const view = await observeCluster(admin, new AbortController().signal);
     const state = ready ? 'up' : 'starting';
     const head = `cluster ${cluster} (${configFile}) is ${state}: ${server}, supervisor process ${pid}`;
     const sentence = pods === '' ? '' : `\n${pods}`;
-    return `${head}${sentence}\n\n${renderView(view, processes)}`;
+    const problems = (running.problems ?? []).map((problem) => `\n! ${problem}`).join('');
+    return `${head}${sentence}${problems}\n\n${renderView(view, processes)}`;
   } finally {
     admin.close();
   }

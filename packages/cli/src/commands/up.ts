@@ -68,7 +68,9 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
       },
       async (cluster) => {
         const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
-        const greeting = `Cluster ${config.name} is up after ${seconds()} s. ${where}`;
+        const how =
+          cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
+        const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
         if (manifests.length > 0) await applyTo(cluster, manifests, screen);
         await show({ ...cluster, name: config.name, greeting }, { ...options, screen, following });
       },
@@ -94,6 +96,7 @@ function withRegistries(config: ClusterConfig, given: string | undefined): Clust
 function progressText(progress: Progress): string {
   if (progress.type === 'ready') return 'ready: elected, serving, and the first write was answered';
   if (progress.type === 'runtime') return progress.summary;
+  if (progress.type === 'problem') return `! ${progress.problem}`;
   const { event, serves } = progress;
   if (event.type === 'ready') {
     return `${event.name} is ${event.restarts === 0 ? 'ready' : 'back'}${serves === undefined ? '' : ` on ${serves}`}`;

@@ -11,6 +11,8 @@ import { createPlanManager } from './plan-manager.ts';
 export interface AssemblyOptions extends Pick<LaunchContext, 'clock' | 'randomness' | 'env' | 'logger'> {
   /** Called when a daemon becomes ready or exits. `serves` is its `host:port`, if it has one. */
   readonly onEvent?: (event: ProcessEvent, serves: string | undefined) => void;
+  /** Called with what a component of this process is stuck on, and with undefined when it no longer is. */
+  readonly onProblem?: (component: string, problem: string | undefined) => void;
 }
 
 export interface Assembly {
@@ -47,10 +49,11 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
     clock: options.clock,
     launch(plan) {
       const onEvent = (event: ProcessEvent): void => options.onEvent?.(event, plan.serves);
+      const onProblem = (problem: string | undefined): void => options.onProblem?.(plan.name, problem);
       const { restart } = spec.supervision;
       const retriesStart =
         plan.addon !== undefined || (plan.placement === 'process' && spec.supervision.retriesStart === true);
-      return launch(plan, { ...options, shared, restart, retriesStart, onEvent, onFailure });
+      return launch(plan, { ...options, shared, restart, retriesStart, onEvent, onProblem, onFailure });
     },
     onReady(_, instance) {
       shared = { ...shared, ...instance.shared };
@@ -104,7 +107,8 @@ interface StartOptions {
 export async function untilStarted(all: Promise<unknown>, { waitingFor, clock, logs }: StartOptions): Promise<void> {
   const over = new AbortController();
   const late = sleep(clock, startTimeoutMs, over.signal).then(() => {
-    if (!over.signal.aborted) throw notReady(`${waitingFor().join(', ')} did not start`, logs);
+    if (!over.signal.aborted)
+      throw new OperatingError('NOT_READY', notReady(`${waitingFor().join(', ')} did not start`, logs));
   });
   try {
     await Promise.race([all, late]);
@@ -113,9 +117,6 @@ export async function untilStarted(all: Promise<unknown>, { waitingFor, clock, l
   }
 }
 
-export function notReady(missing: string, logs: string): OperatingError {
-  return new OperatingError(
-    'NOT_READY',
-    `not ready after ${startTimeoutMs / 1000} s: ${missing}; the logs are ${logs}`,
-  );
+export function notReady(missing: string, logs: string): string {
+  return `not ready after ${startTimeoutMs / 1000} s: ${missing}; the logs are ${logs}`;
 }

@@ -32,7 +32,7 @@ export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | '
   readonly restarts: number;
 }
 
-export interface LaunchContext {
+export interface LaunchContext extends Pick<ComponentContext, 'onProblem'> {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly env: ComponentContext['env'];
@@ -79,7 +79,7 @@ export function environmentOf(kind: string, env: LaunchContext['env']): LaunchCo
 
 function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   const { name, kind, isDaemon, logFile } = plan;
-  const { env, clock, shared } = context;
+  const { env, clock, shared, onProblem } = context;
   const fd = logFile === undefined ? undefined : openSync(logFile, 'a', 0o600);
   const logger = (level: LogLevel = 'info'): Logger =>
     fd === undefined ? context.logger : createLogger({ component: name, level, fd });
@@ -90,11 +90,14 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
 
   async function start(component: AnyComponent): Promise<Started> {
     const backoff = createBackoff({ initialMs: 200, maxMs: 5_000 }, context.randomness);
-    for (;;) {
+    for (let isRetry = false; ; isRetry = true) {
       try {
-        return await startComponent(component, plan, { env, clock, logger, shared });
+        const running = await startComponent(component, plan, { env, clock, logger, shared, onProblem });
+        if (isRetry) onProblem?.(undefined);
+        return running;
       } catch (error) {
         if (!context.retriesStart) throw error;
+        onProblem?.(`${name} can't start: ${messageOf(error)}`);
         logger().warn('a component failed to start; retrying', { name, reason: messageOf(error) });
         await sleep(clock, backoff.nextMs(), closing.signal);
         if (closing.signal.aborted) throw error;
@@ -147,6 +150,7 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
     close(graceMs) {
       state = 'stopped';
       closing.abort();
+      onProblem?.(undefined);
       if (started) return closeOnceStarted();
       // A start can't be interrupted. One that outlasts the grace period is closed whenever it ends.
       return new Promise((resolve, reject) => {

@@ -1,6 +1,6 @@
 /**
  * A cluster on this machine, as `flotilla up` runs it. It is ready when the members and the components have leaders,
- * every component serves, every node is Ready, and a first write has succeeded.
+ * every component serves, every node is Ready, and a first write was answered. It stays up as long as store and API server serve.
  */
 import { existsSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
@@ -27,7 +27,8 @@ import { type StateDirectory, prepareStateDirectory, replaceFile, stateDirectory
 import { type Assembly, type AssemblyOptions, assembleCluster, untilStarted } from './assemble.ts';
 import { runningRecord } from './running-record.ts';
 
-export interface LocalClusterOptions extends Omit<AssemblyOptions, 'onEvent'>, Pick<ClusterSpec, 'grpcEngine'> {
+export interface LocalClusterOptions
+  extends Omit<AssemblyOptions, 'onEvent' | 'onProblem'>, Pick<ClusterSpec, 'grpcEngine'> {
   readonly config: ClusterConfig;
   /** The config's source, for messages. */
   readonly configFile: string;
@@ -42,10 +43,14 @@ export type Progress =
   | { readonly type: 'process'; readonly event: ProcessEvent; readonly serves: string | undefined }
   /** Emitted once the runtime is chosen. `summary` describes pod isolation and how to improve it, without a full stop. */
   | { readonly type: 'runtime'; readonly summary: string }
+  /** Something is stuck, and is being retried. */
+  | { readonly type: 'problem'; readonly problem: string }
   | { readonly type: 'ready' };
 
-/** A local cluster that is ready. */
+/** A local cluster whose API serves. */
 export interface LocalCluster {
+  /** Says what is missing if the cluster has not become ready in time. */
+  readonly unready: string | undefined;
   readonly state: StateDirectory;
   readonly admin: AdminClients;
   readonly processes: () => readonly RunningProcess[];
@@ -77,23 +82,32 @@ export async function withLocalCluster(
   });
   const spec = currentSpec();
   let record = runningRecord({ spec, state, outputs: {} }, configFile);
+  const save = (): void => writeRunning(state.running, { ...record, processes: assembly.processes });
   const report = (progress: Progress): void => {
     if (progress.type === 'runtime') record = { ...record, pods: progress.summary };
     if (progress.type === 'ready') record = { ...record, ready: true };
-    writeRunning(state.running, { ...record, processes: assembly.processes });
+    save();
     options.onProgress?.(progress);
   };
   writeRunning(state.running, record);
   replaceFile(state.etcdctl, etcdctlEnvironment(record.brainEndpoints, record.storeCredential));
   const onEvent = (event: ProcessEvent, serves: string | undefined): void => report({ type: 'process', event, serves });
-  const assembly = assembleCluster(spec, { ...options, onEvent });
+  const ended = new AbortController();
+  const problems = new Map<string, string | undefined>();
+  const onProblem = (source: string, problem: string | undefined): void => {
+    if (ended.signal.aborted || problems.get(source) === problem) return;
+    record = { ...record, problems: [...problems.set(source, problem).values()].filter((one) => one !== undefined) };
+    save();
+    if (problem !== undefined) options.onProgress?.({ type: 'problem', problem });
+  };
+  const assembly = assembleCluster(spec, { ...options, onEvent, onProblem });
   const useRuntime = (chosen: RuntimeSpec): void => {
     runtime = chosen;
     assembly.apply(currentSpec());
   };
   const stopRemovedNodes = (): void => {
     assembly.apply(currentSpec());
-    writeRunning(state.running, { ...record, processes: assembly.processes });
+    save();
   };
   process.on(removedNodesSignal, stopRemovedNodes);
 
@@ -104,18 +118,41 @@ export async function withLocalCluster(
     const { untilReady } = await import('./readiness.ts');
     const waiting = { clock, logs: state.log('*'), waitingFor: () => assembly.starting };
     await untilStarted(assembly.ready(['apiserver']), waiting);
-    await untilStarted(assembly.ready(), waiting);
+    await untilStarted(assembly.ready(['brain', 'admin', 'api-load-balancer']), waiting);
     const admin = provided(assembly.shared.admin, "the administrator's client");
     const kubelets = config.kubelets.filter(({ name }) => !readRemovedNodes(state).includes(name));
-    await untilReady({ ...waiting, admin, config: { ...config, kubelets }, startedAtMs, signal });
-    signal.throwIfAborted();
-    report({ type: 'ready' });
-    await whileUp({ state, admin, processes: () => assembly.processes });
+    const stopped = AbortSignal.any([signal, ended.signal]);
+    let onLate: (problem: string) => void;
+    const late = new Promise<string>((resolve) => {
+      onLate = (problem) => {
+        onProblem('start', problem);
+        resolve(problem);
+      };
+    });
+    const becomeReady = async (): Promise<undefined> => {
+      await untilReady({
+        ...waiting,
+        assembly,
+        admin,
+        config: { ...config, kubelets },
+        startedAtMs,
+        signal: stopped,
+        onLate,
+      });
+      stopped.throwIfAborted();
+      onProblem('start', undefined);
+      report({ type: 'ready' });
+    };
+    const ready = becomeReady();
+    const unready = await Promise.race([ready, late]);
+    const shown = whileUp({ state, admin, unready, processes: () => assembly.processes });
+    await Promise.race([shown, ready.then(() => shown)]);
   }
 
   try {
     await unlessAborted(Promise.race([run(), assembly.failed]), signal);
   } finally {
+    ended.abort();
     process.off(removedNodesSignal, stopRemovedNodes);
     // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.
     const freeMemory = () => (spec.runtime?.keepPods === true ? undefined : removeMemoryDirectoriesBelow(state.root));

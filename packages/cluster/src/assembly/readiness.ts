@@ -1,13 +1,14 @@
 /** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
 import { type ConfigMap, configMaps, leases } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
-import { type Clock, messageOf, sleep } from '@flotilla/base';
+import { type Clock, markHandled, messageOf, sleep } from '@flotilla/base';
 import type { AdminClients } from '../components/component.ts';
 import type { ClusterConfig } from '../config/cluster-config.ts';
-import { notReady, startTimeoutMs } from './assemble.ts';
+import { type Assembly, notReady, startTimeoutMs } from './assemble.ts';
 import { observeCluster } from './observe.ts';
 
 export interface ReadinessOptions {
+  readonly assembly: Pick<Assembly, 'ready' | 'starting'>;
   readonly admin: AdminClients;
   readonly config: ClusterConfig;
   /** A Lease that was renewed before this is from an earlier run. Milliseconds since the epoch. */
@@ -16,22 +17,30 @@ export interface ReadinessOptions {
   readonly signal: AbortSignal;
   /** The path of the logs, for the message. */
   readonly logs: string;
+  /** Called once the start has taken too long, and then every few seconds, with what is missing. */
+  readonly onLate: (problem: string) => void;
 }
 
-const pollMs = 50;
+const [pollMs, latePollMs] = [50, 2_000];
 
 /** The ConfigMap of the first write. */
 const recordName = { namespace: 'kube-system', name: 'flotilla-up' } as const;
 
-/** @throws OperatingError `NOT_READY`, saying what is missing */
+/** Waits without a limit: what is missing may be refused by a webhook, which its owner can delete only while the cluster is up. */
 export async function untilReady(options: ReadinessOptions): Promise<void> {
-  const { clock, signal, logs } = options;
+  const { assembly, clock, signal, logs, onLate } = options;
   const deadlineMs = clock.monotonicMs() + startTimeoutMs;
+  const starting = new AbortController();
+  const started = assembly.ready().finally(() => starting.abort());
+  markHandled(started);
   while (!signal.aborted) {
-    const missing = await whatIsMissing(options);
+    const missing = starting.signal.aborted
+      ? await started.then(() => whatIsMissing(options))
+      : `${assembly.starting.join(', ')} did not start`;
     if (missing === undefined) return;
-    if (clock.monotonicMs() > deadlineMs) throw notReady(missing, logs);
-    await sleep(clock, pollMs, signal);
+    const isLate = clock.monotonicMs() > deadlineMs;
+    if (isLate) onLate(notReady(missing, logs));
+    await sleep(clock, isLate ? latePollMs : pollMs, starting.signal.aborted ? signal : starting.signal);
   }
 }
 
@@ -79,6 +88,11 @@ async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Pro
     else await client.create(record, { signal });
     return undefined;
   } catch (error) {
-    return `the first write failed (${messageOf(error)})`;
+    return isRefusedByAdmission(error) ? undefined : `the first write failed (${messageOf(error)})`;
   }
+}
+
+/** A user's quota, policy or webhook says nothing about the cluster's health. */
+function isRefusedByAdmission(error: unknown): boolean {
+  return /webhook "|AdmissionPolicy|quota: /.test(messageOf(error));
 }

@@ -49,6 +49,8 @@ export interface ComponentContext {
   readonly logger: (level?: LogLevel) => Logger;
   /** Empty in a daemon's own process. */
   readonly shared: Shared;
+  /** Tells the user of a local cluster what is stuck, as a sentence without a full stop; undefined when it no longer is. */
+  readonly onProblem?: ((problem: string | undefined) => void) | undefined;
 }
 
 /** A component that has started. One that only did a job has nothing to close. */

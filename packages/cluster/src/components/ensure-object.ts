@@ -1,7 +1,40 @@
-/** Keeps one of the objects that a cluster writes for itself. */
+/** Keeps the objects that a cluster writes for itself. */
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { isRecord } from '@flotilla/base';
+import { type Running, allEnded, createTaskGroup, isRecord, messageOf, sleep } from '@flotilla/base';
 import type { WantedObject } from '../trust/objects.ts';
+import { type ComponentContext, adminApi } from './component.ts';
+
+/** Objects that somebody has deleted or edited are back after this long. */
+const resyncMs = 60_000;
+const [firstRetryMs, lastRetryMs] = [250, 8_000];
+/** A webhook that does not answer takes up to 30 s to refuse a write. */
+const firstAttemptMs = 5_000;
+
+/**
+ * Reconciles objects until it is closed. Resolves after the first attempt, and never rejects: a webhook or a policy that
+ * refuses them must not keep the cluster from starting, or nobody could delete it.
+ */
+export async function keepObjects(objects: readonly WantedObject[], context: ComponentContext): Promise<Running> {
+  const [api, { clock, onProblem }] = [adminApi(context), context];
+  const group = createTaskGroup();
+  const attempted = new AbortController();
+  const keep = (wanted: WantedObject, signal: AbortSignal): Promise<void> =>
+    ensure(api, wanted, signal).catch((cause: unknown) => {
+      const name = `${wanted.type.kind} ${wanted.object.metadata.name}`;
+      throw new Error(`the ${name} can't be written: ${messageOf(cause)}`, { cause });
+    });
+  group.run('own objects', async (signal) => {
+    for (let retryMs = firstRetryMs; !signal.aborted;) {
+      const problem = await allEnded(objects.map((one) => keep(one, signal))).then(() => undefined, messageOf);
+      if (!signal.aborted) onProblem?.(problem);
+      attempted.abort();
+      await sleep(clock, problem === undefined ? resyncMs : retryMs, signal);
+      retryMs = problem === undefined ? firstRetryMs : Math.min(2 * retryMs, lastRetryMs);
+    }
+  });
+  await sleep(clock, firstAttemptMs, attempted.signal);
+  return group;
+}
 
 /** Creates the object, or gives it the wanted fields again. */
 export async function ensure(

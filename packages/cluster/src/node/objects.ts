@@ -11,15 +11,17 @@ interface Port {
   readonly targetPort: number;
 }
 
-export const ingressObjects: readonly WantedObject[] = [
-  {
-    type: ingressClasses,
-    object: {
-      metadata: { name: 'flotilla', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
-      spec: { controller: controllerName },
-    },
-    isEditable: true,
+export const defaultIngressClass: WantedObject = {
+  type: ingressClasses,
+  object: {
+    metadata: { name: 'flotilla', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
+    spec: { controller: controllerName },
   },
+  isEditable: true,
+};
+
+export const ingressObjects: readonly WantedObject[] = [
+  defaultIngressClass,
   ...grant(ingressUser, user(ingressUser), [
     { verbs: ['list', 'watch'], apiGroups: [''], resources: ['nodes', 'secrets', 'services'] },
     { verbs: ['list', 'watch'], apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'] },

@@ -1,5 +1,6 @@
 /** The files through which others find a running cluster: `running.json` for `down`, `status` and a second `up`, and `etcdctl.env`. */
-import { existsSync, lstatSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, lstatSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import type { StoreTlsFiles } from '../spec.ts';
 import { processIdentity, processOwner } from './process-identity.ts';
@@ -31,6 +32,8 @@ export interface RunningCluster {
   readonly apiServers: readonly { readonly name: string; readonly endpoint: string }[];
   /** Whether the cluster has been ready at least once. */
   readonly ready: boolean;
+  /** What is stuck, a sentence each. */
+  readonly problems?: readonly string[];
   /** A sentence that describes pod isolation on this machine; empty until it is known. */
   readonly pods: string;
   readonly processes: readonly RunningProcess[];
@@ -56,9 +59,21 @@ export function readRunning(file: string): RunningCluster | undefined {
       cause: error,
     });
   }
-  if (processIdentity(running.pid) !== running.identity) return undefined;
+  if (processIdentity(running.pid) !== running.identity || isCopy(file, running)) return undefined;
   checkWriter(file, running.pid);
   return running;
+}
+
+/** Whether the file came along with a copy of a running cluster's directory. `down` in the copy must not stop the original. */
+function isCopy(file: string, { kubeconfig }: RunningCluster): boolean {
+  const own = statSync(dirname(file));
+  try {
+    const original = statSync(dirname(kubeconfig));
+    return own.dev !== original.dev || own.ino !== original.ino;
+  } catch {
+    // The directory was moved while its cluster runs.
+    return false;
+  }
 }
 
 /**

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { codeOf, messageOf, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
+import { OperatingError, codeOf, messageOf, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import { parseClusterConfig, withLocalCluster } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { untilAccountExists } from './default-account.ts';
@@ -47,7 +47,8 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
     const config = parseClusterConfig(JSON.stringify(drawConfig(wanted)), configFile);
     const system = { clock: systemClock, randomness: systemRandomness, logger: silentLogger, env: process.env };
     const options = { ...system, config, configFile, stateBase, signal, grpcEngine: 'builtin' } as const;
-    await withLocalCluster(options, async ({ state, admin }) => {
+    await withLocalCluster(options, async ({ state, admin, unready }) => {
+      if (unready !== undefined) throw new OperatingError('NOT_READY', unready);
       await untilAccountExists(admin.api);
       await tell({ type: 'ready', access: admin.access, kubeconfig: await readFile(state.kubeconfig, 'utf8') });
       saveCodeCache();

@@ -9,19 +9,32 @@ import {
   clusterRoleBindings,
   requestedCertificate,
 } from '@flotilla/api';
-import { type ApiClient, createInformer, createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
+import { createInformer, createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAll, ipNumber } from '@flotilla/base';
+import type { WantedObject } from '../../trust/objects.ts';
 import { type Component, adminApi } from '../component.ts';
-import { forceApply } from './default-objects.ts';
+import { keepObjects } from '../ensure-object.ts';
 
 export interface CsrApproverOptions {
   readonly nodes: readonly { readonly name: string; readonly addresses: readonly string[] }[];
 }
 
+const apiGroup = 'rbac.authorization.k8s.io';
+const rotationRole = 'system:certificates.k8s.io:certificatesigningrequests:selfnodeclient';
+/** The same binding as kubeadm's. */
+const clientRotation: WantedObject = {
+  type: clusterRoleBindings,
+  object: {
+    metadata: { name: 'flotilla:node-certificate-rotation' },
+    roleRef: { apiGroup, kind: 'ClusterRole', name: rotationRole },
+    subjects: [{ apiGroup, kind: 'Group', name: 'system:nodes' }],
+  },
+};
+
 export const csrApprover: Component<CsrApproverOptions> = {
   async start({ nodes }, context) {
     const [client, logger, clock] = [adminApi(context), context.logger(), context.clock];
-    await allowClientRotation(client);
+    const binding = await keepObjects([clientRotation], context);
     const group = createTaskGroup();
     const queue = createWorkQueue({ clock });
     const informer = createInformer(client, certificateSigningRequests, { clock, logger });
@@ -40,20 +53,9 @@ export const csrApprover: Component<CsrApproverOptions> = {
       await client.resource(certificateSigningRequests).subresource('approval').update({ name }, approved, { signal });
     };
     group.run('CSR approver', (signal) => runWorkers(queue, { workers: 1, reconcile, signal, logger }));
-    return { close: () => endAll([() => queue.close(), () => group.close()]) };
+    return { close: () => endAll([() => queue.close(), () => group.close(), () => binding.close()]) };
   },
 };
-
-/** The same binding as kubeadm's. */
-function allowClientRotation(client: ApiClient): Promise<void> {
-  const apiGroup = 'rbac.authorization.k8s.io';
-  const role = 'system:certificates.k8s.io:certificatesigningrequests:selfnodeclient';
-  return forceApply(client, clusterRoleBindings, {
-    metadata: { name: 'flotilla:node-certificate-rotation' },
-    roleRef: { apiGroup, kind: 'ClusterRole', name: role },
-    subjects: [{ apiGroup, kind: 'Group', name: 'system:nodes' }],
-  });
-}
 
 /** True for a pending request of a node for a serving certificate with only its own names. The signer checks the rest. */
 function isApprovable({ spec, status }: CertificateSigningRequest, nodes: CsrApproverOptions['nodes']): boolean {

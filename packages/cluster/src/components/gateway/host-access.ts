@@ -4,12 +4,12 @@
  */
 import type { Server } from 'node:net';
 import { hostname } from 'node:os';
-import { ingressClasses, serviceCidrs } from '@flotilla/api';
+import { serviceCidrs } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
 import { type Backend, type ListenAddress, defaultEgressLimits, startForwarder } from '@flotilla/network';
 import { type Component, type ComponentContext, type Shared, adminApi, provided } from '../component.ts';
-import { forceApply } from './default-objects.ts';
+import { keepObjects } from '../ensure-object.ts';
 
 export interface ApiLoadBalancerOptions {
   readonly listen: ListenAddress;
@@ -47,16 +47,16 @@ export interface HostIngressOptions {
 
 export const hostIngress: Component<HostIngressOptions> = {
   async start({ address }, context) {
-    const { controllerName, startIngress } = await import('@flotilla/ingress');
+    const [{ startIngress }, { defaultIngressClass }] = await Promise.all([
+      import('@flotilla/ingress'),
+      import('../../node/objects.ts'),
+    ]);
     const client = adminApi(context);
-    await forceApply(client, ingressClasses, {
-      metadata: { name: 'flotilla', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
-      spec: { controller: controllerName },
-    });
     const network = context.shared.clusterNetwork?.access ?? ownNetwork;
     const logger = context.logger();
     const ingress = await startIngress({ client, address, httpPort: 80, httpsPort: 443, network, logger });
-    return { close: () => ingress.close() };
+    const ingressClass = await keepObjects([defaultIngressClass], context);
+    return { close: () => endAll([() => ingressClass.close(), () => ingress.close()]) };
   },
 };
 
