@@ -44,6 +44,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'oldest-node.test.ts',
       'process-cluster.long.test.ts',
       'sandbox-cluster.long.test.ts',
+      'second-day.long.test.ts',
       'small-disk.test.ts',
       'test/chaos/chaos.long.test.ts',
     ],

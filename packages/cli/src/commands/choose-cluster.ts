@@ -63,6 +63,14 @@ export function runningKubeconfigs({ stateDir }: ClusterChoice): readonly string
   return allRunning(stateDir).map(({ kubeconfig }) => kubeconfig);
 }
 
+/** The names of the local clusters that have state in this directory, up or down. */
+export function localClusters(stateDir: string): readonly string[] {
+  return (existsSync(stateDir) ? entriesOf(stateDir) : []).filter((name) => {
+    const { storePki, logs, machine } = stateDirectory(name, stateDir);
+    return existsSync(storePki) && existsSync(logs) && !existsSync(machine);
+  });
+}
+
 function allRunning(stateDir: string): readonly RunningCluster[] {
   if (!existsSync(stateDir)) return [];
   return entriesOf(stateDir).flatMap((name) => readRunning(stateDirectory(name, stateDir).running) ?? []);

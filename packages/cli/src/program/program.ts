@@ -98,6 +98,13 @@ function addLocalCommands(program: Command, { screen, env, signal }: ProgramCont
       const { runDown } = await import('../commands/down.ts');
       screen.write(`cluster ${await runDown(choice, systemClock)} is down\n`);
     });
+  withState(program.command('destroy [name]'))
+    .description('stop a cluster, and remove its objects and volumes')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .action(async (name: string | undefined, flags: { stateDir: string; yes?: boolean }) => {
+      const { runDestroy } = await import('../commands/destroy.ts');
+      screen.write(`cluster ${await runDestroy({ ...flags, name })} is destroyed\n`);
+    });
 }
 
 function addStatusCommand(program: Command, { screen, env, signal }: ProgramContext): void {

@@ -1,7 +1,8 @@
-/** `@flotilla/cluster/maintenance`: status, snapshots, backup and disaster recovery. `init` and `join` do not load it. */
+/** `@flotilla/cluster/maintenance`: status, snapshots, backup, disaster recovery and `destroy`. `init` and `join` do not load it. */
 export { listSnapshots } from '../backup/snapshot-files.ts';
 export { changeSchedule } from '../backup/snapshots.ts';
 export { faultTolerance } from '../components/host/membership/voters.ts';
+export { destroyState } from '../state/destroy.ts';
 export { requireMember, takeBackup, takeSnapshot } from './backup.ts';
 export { recoverCluster } from './recover.ts';
 export { restoreCluster } from './restore.ts';

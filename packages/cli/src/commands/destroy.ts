@@ -1,0 +1,54 @@
+/** `flotilla destroy`: stops a local cluster, and removes its state. */
+import { createInterface } from 'node:readline';
+import { OperatingError, systemClock } from '@flotilla/base';
+import { readRunning, stateDirectory } from '@flotilla/cluster';
+import { destroyState } from '@flotilla/cluster/maintenance';
+import { pathWord } from '../terminal/hints.ts';
+import { chooseMachine, localClusters } from './choose-cluster.ts';
+import { runDown } from './down.ts';
+
+export interface DestroyOptions {
+  /** Default: the only cluster of `stateDir`. */
+  readonly name: string | undefined;
+  readonly stateDir: string;
+  readonly yes?: boolean;
+}
+
+/** @returns the name of the cluster. @throws OperatingError `NO_CLUSTER`, `AMBIGUOUS_CLUSTER`, `NOT_CONFIRMED`, `STILL_UP` */
+export async function runDestroy(options: DestroyOptions): Promise<string> {
+  const { stateDir, yes = false } = options;
+  const cluster = chooseName(options);
+  const state = stateDirectory(cluster, stateDir);
+  if (!yes) await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(state.root)})`);
+  if (readRunning(state.running)) await runDown({ stateDir, cluster }, systemClock);
+  await destroyState(state, systemClock);
+  return cluster;
+}
+
+function chooseName({ name, stateDir }: DestroyOptions): string {
+  const all = localClusters(stateDir);
+  const [first, second] = all.filter((one) => name === undefined || one === name);
+  if (first !== undefined && second === undefined) return first;
+  const names = all.join(', ');
+  if (first !== undefined) {
+    throw new OperatingError('AMBIGUOUS_CLUSTER', `there are several clusters (${names}): name the one to destroy`);
+  }
+  const others = names === '' ? '' : `, only ${names}`;
+  const machine = chooseMachine({ stateDir }) ? '; `flotilla leave` takes this machine out of its cluster' : '';
+  const which = name === undefined ? 'local cluster' : `cluster ${name}`;
+  throw new OperatingError('NO_CLUSTER', `there is no ${which} in ${stateDir}${others}${machine}`);
+}
+
+async function confirm(what: string): Promise<void> {
+  if (!process.stdin.isTTY) throw new OperatingError('NOT_CONFIRMED', `this would remove ${what}: confirm with --yes`);
+  const terminal = createInterface({ input: process.stdin, output: process.stderr });
+  process.stderr.write(`Remove ${what}?\n`);
+  terminal.setPrompt('[y/N] ');
+  terminal.prompt();
+  // Ctrl-C and Ctrl-D end the lines.
+  const answer = await terminal[Symbol.asyncIterator]().next();
+  terminal.close();
+  if (answer.done === true || !/^y(es)?$/i.test(answer.value.trim())) {
+    throw new OperatingError('NOT_CONFIRMED', 'nothing was removed');
+  }
+}

@@ -1,0 +1,115 @@
+/** The default cluster of an ordinary user comes back: after a webhook was left over, and after its project was moved or copied. */
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtemp } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import t from 'tap';
+import { type Output, flotillaCommand, runCommand } from '../support/cluster.ts';
+import { missingTools } from '../support/tools.ts';
+import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { until } from '../support/until.ts';
+
+/** Adds a line to a file of its claim at each start, as a user whose files the cluster's user can't remove. */
+const database = `
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: { name: data }
+spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+---
+apiVersion: v1
+kind: Pod
+metadata: { name: db }
+spec:
+  terminationGracePeriodSeconds: 0
+  securityContext: { runAsUser: 999, runAsGroup: 999 }
+  volumes: [{ name: d, persistentVolumeClaim: { claimName: data } }]
+  containers:
+    - name: db
+      image: none
+      command: [sh, -c, 'mkdir -p -m 700 /d/db; echo start >>/d/db/starts; grep -c start /d/db/starts; exec sleep 3600']
+      volumeMounts: [{ name: d, mountPath: /d }]
+`;
+
+const webhookFor = (resources: string): string => `
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: { name: left-over }
+webhooks:
+  - name: left-over.example.test
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    rules: [{ apiGroups: ['*'], apiVersions: ['*'], operations: [CREATE, UPDATE], resources: [${resources}] }]
+    clientConfig: { service: { name: gone, namespace: default } }
+`;
+
+await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuidmap') }, async (t) => {
+  const home = await mkdtemp(join(tmpdir(), 'flotilla-second-day-'));
+  const user = unprivilegedUser(flotillaCommand);
+  let project = join(home, 'old');
+  mkdirSync(project);
+  for (const directory of [home, project]) give(directory, user);
+  const env = { ...process.env, HOME: home, KUBECONFIG: '' };
+  const run = (line: string, { cwd = project, input = '' } = {}): Promise<Output> =>
+    runCommand(process.execPath, [flotillaCommand, ...line.split(' ')], { ...user, cwd, env, input });
+  const flotilla = async (line: string, input = ''): Promise<string> => {
+    const { code, stdout, stderr } = await run(line, { input });
+    if (code !== 0) throw new Error(`flotilla ${line}: ${stderr}`);
+    return stdout;
+  };
+  const untilStart = (count: number): Promise<void> =>
+    until(`the volume has seen ${count} starts`, async () => (await run('logs db --tail 1')).stdout === `${count}\n`);
+  t.teardown(async () => {
+    await run('down');
+    rmSync(home, { recursive: true, force: true });
+  });
+
+  await flotilla('up --detach');
+  await until('pods are admitted', async () => (await run('apply -f -', { input: database })).code === 0);
+  await untilStart(1);
+
+  await t.test('a copy of the state is not the cluster that runs', async (t) => {
+    const copy = join(home, 'copy');
+    const script = 'mkdir -p "$0/.flotilla/single" && cp .flotilla/single/running.json "$0/.flotilla/single"';
+    await runCommand('sh', ['-c', script, copy], { ...user, cwd: project });
+    t.match(await run('down', { cwd: copy }), { code: 1, stderr: /no cluster is up/ });
+  });
+
+  await t.test('it starts with a left-over webhook, in a project that was moved', async (t) => {
+    await flotilla('apply -f -', webhookFor('services, configmaps, namespaces'));
+    await flotilla('delete service kube-dns -n kube-system');
+    await flotilla('down');
+    renameSync(project, join(home, 'new'));
+    project = join(home, 'new');
+    const stuck = /! the Service kube-dns can't be written: .*left-over\.example\.test/;
+    t.match(await flotilla('up --detach'), stuck);
+    t.match(await flotilla('status'), stuck);
+    await untilStart(2);
+    t.notOk(existsSync(join(home, 'old')));
+
+    await flotilla('delete validatingwebhookconfiguration left-over');
+    await until('nothing is stuck', async () => !stuck.test(await flotilla('status')));
+    t.match(await flotilla('get service kube-dns -n kube-system'), /kube-dns/);
+  });
+
+  await t.test('it stays up with a webhook that refuses every write', fullSizeOnly, async (t) => {
+    await flotilla('apply -f -', webhookFor("'*/*'"));
+    await flotilla('down');
+    t.match(await flotilla('up --detach'), /! not ready after 60 s: [^]*is up but not ready/);
+    await flotilla('delete validatingwebhookconfiguration left-over');
+    await until('it is ready', async () => /^cluster single .* is up: /.test(await flotilla('status')));
+    await untilStart(3);
+  });
+
+  await t.test('destroy asks first, and removes only a cluster', async (t) => {
+    const base = join(project, '.flotilla');
+    writeFileSync(join(base, 'notes'), '');
+    t.match(await run('destroy'), { code: 1, stderr: /would remove cluster single.*--yes/ });
+    for (const name of ['notes', '..']) {
+      t.match(await run(`destroy ${name} --yes`), { code: 1, stderr: /there is no cluster .*, only single/ });
+    }
+    t.equal(await flotilla('destroy --yes'), 'cluster single is destroyed\n');
+    t.same(readdirSync(base), ['notes']);
+  });
+});
