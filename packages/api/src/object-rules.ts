@@ -54,6 +54,12 @@ export function withOldMetadata<T extends KubeObject>(object: T, { metadata: old
   return { ...object, metadata: { ...old, managedFields, resourceVersion } };
 }
 
+/** A write to the status that can't change labels, annotations, finalizers or owners (apimachinery `ResetObjectMetaForStatus`). */
+export function withResetMetadata<T extends KubeObject>(object: T, { metadata: old }: KubeObject): T {
+  const { labels, annotations, finalizers, ownerReferences, deletionTimestamp } = old;
+  return withMetadata(object, { labels, annotations, finalizers, ownerReferences, deletionTimestamp });
+}
+
 /** Sorts object keys recursively, so that equal values serialize identically. */
 export function inOrder(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(inOrder);

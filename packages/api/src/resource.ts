@@ -45,8 +45,8 @@ export interface Part {
 
 /** Rules that hold at one endpoint only. */
 export interface PartRules {
-  /** Paths of the fields that a write to this endpoint leaves unchanged. The writer does not become their owner. */
-  readonly keeps: readonly (readonly string[])[];
+  /** Paths of fields that a write to this endpoint leaves unchanged, and that its writer does not come to own. Default: none. */
+  readonly keeps?: readonly (readonly string[])[];
   /** The object as it is to be stored; what `keeps` names comes from `old`. `now` is RFC 3339. */
   prepare(object: KubeObject, old: KubeObject, now: string): KubeObject;
   /** All problems of the prepared object. */

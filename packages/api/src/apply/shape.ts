@@ -93,7 +93,8 @@ export function partsOf(shape: Shape, value: unknown): ReadonlyMap<string, Inner
 
 function fieldsOf(shape: Extract<Shape, { type: 'struct' | 'map' }>, value: JsonRecord): Map<string, Inner> {
   const parts = new Map<string, Inner>();
-  for (const [key, inner] of Object.entries(value)) {
+  for (const key of Object.keys(value)) {
+    const inner = value[key];
     if (inner === undefined) continue;
     parts.set(`f:${key}`, { place: placeOf(shape, key), value: inner });
   }

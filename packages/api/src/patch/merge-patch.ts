@@ -1,8 +1,9 @@
 /** JSON merge patch (RFC 7386): objects merge key by key, null removes, everything else replaces. */
 import { isRecord } from '@flotilla/base';
 
-/** Returns the patched value without mutating `target`. */
+/** Returns the patched value without mutating `target`. As in Kubernetes, null fields are also dropped from the items of lists. */
 export function applyMergePatch(target: unknown, patch: unknown): unknown {
+  if (Array.isArray(patch)) return patch.map((item) => applyMergePatch(undefined, item));
   if (!isRecord(patch)) return patch;
   const merged = new Map(isRecord(target) ? Object.entries(target) : []);
   for (const [key, value] of Object.entries(patch)) {

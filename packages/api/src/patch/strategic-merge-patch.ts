@@ -129,8 +129,8 @@ function mergeKey(
   const field = entryOf(fieldsOf(schema), key);
   if (Array.isArray(old) && (Array.isArray(value) || value === undefined)) return mergeList(old, patch, { key, field });
   if (value === undefined) return old;
-  if (isRecord(old) && isRecord(value) && field?.merging.patchStrategy !== 'replace')
-    return mergeObject(schemaOfKey(schema, key), old, value);
+  if (isRecord(old) && isRecord(value))
+    return field?.merging.patchStrategy === 'replace' ? value : mergeObject(schemaOfKey(schema, key), old, value);
   return isMarked(value) ? undefined : withoutDirectives(withoutMarked(value));
 }
 

@@ -4,12 +4,14 @@ import type {
   DownwardAPIVolumeFile,
   EnvVar,
   HTTPGetAction,
+  Job,
   Lifecycle,
   LifecycleHandler,
   Pod,
   PodSpec,
   PodTemplateSpec,
   Probe,
+  ReplicationController,
   ResourceRequirements,
   Volume,
   VolumeProjection,
@@ -261,4 +263,13 @@ export function defaultPodStatus(pod: Pod): Pod {
   const first = podIPs[0]?.ip ?? '';
   if (podIP === first) return pod;
   return { ...pod, status: { ...pod.status, ...(podIP === '' ? { podIP: first } : { podIPs: [{ ip: podIP }] }) } };
+}
+
+/** A Job or a ReplicationController without labels gets those of its template, also in a write to its status. */
+export function withTemplateLabels<T extends Job | ReplicationController>(object: T): T {
+  const { metadata, spec } = object;
+  const labels = spec.template?.metadata?.labels;
+  return labels && Object.keys(metadata.labels ?? {}).length === 0
+    ? { ...object, metadata: { ...metadata, labels } }
+    : object;
 }

@@ -1,6 +1,6 @@
 /** Rules for the new status of a pod, given its old status. */
-import type { Pod, PodStatus } from '../object.ts';
-import { duplicate, forbidden, invalid, missing, type FieldError } from '../field-error.ts';
+import type { Container, Pod, PodStatus, ResourceStatus } from '../object.ts';
+import { duplicate, forbidden, invalid, missing, notSupported, type FieldError } from '../field-error.ts';
 import { entryOf } from '../object-rules.ts';
 import { ipErrors, isDualStack } from '../validation/addresses.ts';
 import { each, givenFormatted, repeated, within } from '../validation/checks.ts';
@@ -10,6 +10,7 @@ import { restartsAfter } from './lifecycle.ts';
 import { userIds } from './validate-security.ts';
 
 const ownConditions = ['PodScheduled', 'Ready', 'Initialized'];
+const healths = ['Healthy', 'Unhealthy', 'Unknown'];
 
 function conditionErrors({ conditions }: PodStatus, path: string): readonly FieldError[] {
   return each(conditions, path, ({ type, observedGeneration = 0 }, at) => [
@@ -68,6 +69,48 @@ function userErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   );
 }
 
+/** The health of devices is reported for the resources and claims that the container has. */
+function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
+  const listErrors = (list: 'containerStatuses' | 'initContainerStatuses', containers: readonly Container[] = []) => {
+    const byName = new Map(containers.map((one) => [one.name, one]));
+    return each(status[list], `status.${list}`, ({ name, allocatedResourcesStatus }, path) =>
+      each(allocatedResourcesStatus, `${path}.allocatedResourcesStatus`, (allocated, at) =>
+        allocatedErrors(allocated, at, byName.get(name)),
+      ),
+    );
+  };
+  return [
+    ...listErrors('containerStatuses', spec.containers),
+    ...listErrors('initContainerStatuses', spec.initContainers),
+    ...each(status.ephemeralContainerStatuses, 'status.ephemeralContainerStatuses', (one, at) =>
+      one.allocatedResourcesStatus
+        ? [forbidden(`${at}.allocatedResourcesStatus`, 'must not be specified in container status')]
+        : [],
+    ),
+  ];
+}
+
+function allocatedErrors({ name, resources }: ResourceStatus, path: string, container: Container | undefined) {
+  const { requests, claims = [] } = container?.resources ?? {};
+  const isClaim = name.startsWith('claim:');
+  const isKnown = isClaim
+    ? claims.some(({ name: claim, request }) => name === `claim:${claim}${request ? `/${request}` : ''}`)
+    : entryOf(requests, name) !== undefined;
+  const wanted = isClaim
+    ? "claims in a format 'claim:<claimName>/<request>' or 'claim:<claimName>' if request is empty"
+    : 'requests';
+  const again = repeated(resources, ({ resourceID }) => `id ${resourceID}`);
+  return [
+    ...(container && !isKnown
+      ? [invalid(`${path}.name`, name, `must match one of the container's resource ${wanted}`)]
+      : []),
+    ...each(resources, `${path}.resources`, ({ health = '', resourceID }, at, index) => [
+      ...(healths.includes(health) ? [] : [notSupported(`${at}.health`, health, healths)]),
+      ...(again.has(index) ? [duplicate(`${at}.resourceID`, resourceID)] : []),
+    ]),
+  ];
+}
+
 /** A status names each of the pod's claims at most once. It grants the node access to the claims that it names. */
 function claimErrors({ resourceClaimStatuses: statuses }: PodStatus, { spec }: Pod): readonly FieldError[] {
   const known = new Set(spec.resourceClaims?.map(({ name }) => name));
@@ -124,6 +167,7 @@ export function validatePodStatusUpdate({ status = {} }: Pod, oldPod: Pod): read
     ...immutable('status.qosClass', status.qosClass, old.qosClass),
     ...revivedErrors(status, oldPod),
     ...userErrors(status, oldPod),
+    ...healthErrors(status, oldPod),
     ...claimErrors(status, oldPod),
     ...extendedClaimErrors(status, oldPod),
     ...addressErrors(status.podIPs, 'status.podIPs'),

@@ -7,6 +7,7 @@ import { type Codec, compiledCodec } from '../schema/codec.ts';
 import type { Column, Kind } from '../kind.ts';
 import type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from '../resource.ts';
 import type { KubeObject } from '../object.ts';
+import { decode } from '../schema/decode.ts';
 import type { Model } from '../schema/schema.ts';
 import { ageColumn, nameColumn } from '../columns.ts';
 import { apiVersionOf } from './kind-registry.ts';
@@ -84,24 +85,14 @@ function withStatusOf<T extends KubeObject>(object: T, { status }: WithStatus): 
   return { ...object, status };
 }
 
-/**
- * A status update keeps the old object, except for status and the metadata that Kubernetes lets this subresource
- * change.
- */
+/** A status update keeps the old object, except for status and metadata. Validation rejects a change of how it is being deleted. */
 function onlyStatusOf<T extends KubeObject>(object: T, old: T): T {
-  const { generateName, labels, annotations, finalizers, ownerReferences, managedFields, resourceVersion } =
-    object.metadata;
-  const metadata = {
-    ...old.metadata,
-    generateName,
-    labels,
-    annotations,
-    finalizers,
-    ownerReferences,
-    managedFields,
-    resourceVersion,
-  };
-  return { ...withStatusOf(old, object), metadata };
+  return metadataFromOld({ ...withStatusOf(old, object), metadata: object.metadata }, old);
+}
+
+/** The status of a new object has the fields that Go always writes, such as `replicas: 0`. */
+function emptyStatusOf({ fields: { status } }: Model): object {
+  return status?.schema.type === 'model' ? (decode(status.schema, {}).object as object) : {};
 }
 
 /** The status subresource serves the whole object in the requested version; `prepareForStatusUpdate` does the rest. */
@@ -131,7 +122,7 @@ function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strate
     ...strategy,
     prepareForCreate: (object) => {
       const fresh = freshMetadata(object, firstGeneration);
-      const unreported = hasStatus && !isCreatedWithStatus ? withStatusOf(fresh, { ...fresh, status: {} }) : fresh;
+      const unreported = hasStatus && !isCreatedWithStatus ? { ...fresh, status: emptyStatusOf(model) } : fresh;
       return strategy.prepareForCreate?.(unreported) ?? unreported;
     },
     prepareForUpdate: (object, old) => {

@@ -71,7 +71,7 @@ function decodeValue(schema: Schema, value: unknown, walk: Walk): unknown {
     case 'map':
       if (!isRecord(value)) throw wrongType(schema, value, walk);
       return Object.fromEntries(
-        Object.entries(value).map(([key, item]) => [key, decodeItem(schema.values, item, { step: key, walk })]),
+        Object.keys(value).map((key) => [key, decodeItem(schema.values, value[key], { step: key, walk })]),
       );
     default: {
       const decoded = scalarDecoders[schema.type](value);

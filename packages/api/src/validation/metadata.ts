@@ -21,9 +21,10 @@ export function invalidAll(field: string, value: unknown, problems: readonly str
 }
 
 export function validateLabels(labels: StringMap | undefined, path: string): readonly FieldError[] {
-  return collect(Object.entries(labels ?? {}), ([key, value]) => [
+  // `Object.entries` is slow for large maps.
+  return collect(Object.keys(labels ?? {}), (key) => [
     ...invalidAll(path, key, qualifiedNameProblems(key)),
-    ...invalidAll(path, value, labelValueProblems(value)),
+    ...invalidAll(path, labels?.[key], labelValueProblems(labels?.[key] ?? '')),
   ]);
 }
 

@@ -68,7 +68,8 @@ export type Deletion = { readonly type: 'delete' | 'keep' | 'put'; readonly obje
 export function deletion(resource: Resource, object: KubeObject, options: DeleteOptions, nowMs: number): Deletion {
   checkDeleteOptions(options);
   const requested = options.gracePeriodSeconds;
-  const graceSeconds = Math.min(resource.strategy.gracePeriodSeconds(object, requested) ?? 0, graceMaxSeconds);
+  const granted = resource.strategy.gracePeriodSeconds(object, requested);
+  const graceSeconds = Math.min(granted ?? 0, graceMaxSeconds);
   const finalizers = finalizersAfter(object.metadata.finalizers ?? [], options, resource.strategy);
   const asked: KubeObject = { ...object, metadata: withFinalizers(object.metadata, finalizers) };
   const held = isTerminating(object) ? asked : resource.strategy.prepareForDelete(asked, timestamp(nowMs));
@@ -76,7 +77,8 @@ export function deletion(resource: Resource, object: KubeObject, options: Delete
     ? shortened(held, graceSeconds, requested, nowMs)
     : mark(held, graceSeconds, nowMs);
   const next = isNamespace(object) ? terminatingNamespace(marked) : marked;
-  if (isOver(next)) return { type: 'delete', object: isTerminating(object) ? next : object };
+  // A pod is marked even if it goes at once.
+  if (isOver(next)) return { type: 'delete', object: isTerminating(object) || granted !== undefined ? next : object };
   return { type: 'put', object: next };
 }
 
@@ -91,7 +93,7 @@ function mark(object: KubeObject, graceSeconds: number, nowMs: number): KubeObje
     ...object.metadata,
     deletionTimestamp: timestamp(nowMs + graceSeconds * 1000),
     deletionGracePeriodSeconds: graceSeconds,
-    ...(generation !== undefined && { generation: generation + 1 }),
+    ...(generation !== undefined && !isNamespace(object) && { generation: generation + 1 }),
   };
   return { ...object, metadata };
 }

@@ -11,7 +11,7 @@ import { patchObject } from '../patch/patch-object.ts';
 import type { Decoded } from '../schema/decode.ts';
 import { badRequest, invalidObject, notFound } from '../status.ts';
 import { isApply, resetFieldsOf, writerOf } from './managed-fields-after.ts';
-import { addressed } from './metadata.ts';
+import { addressed, checkManyLabels } from './metadata.ts';
 import type { WriteDependencies, WriteRequest } from './object-write.ts';
 import type { ServedPart } from './served-part.ts';
 import { resourceOf } from './target.ts';
@@ -46,7 +46,8 @@ function named(object: KubeObject, { operation, target }: WriteRequest): KubeObj
 }
 
 /** Warns the caller about ignored fields. */
-function accepted<T>({ object, strictProblems }: Decoded<T>, { warn }: WriteRequest): T {
+function accepted<T extends KubeObject>({ object, strictProblems }: Decoded<T>, { warn, target }: WriteRequest): T {
+  checkManyLabels(object, target);
   for (const problem of strictProblems) warn(problem);
   return object;
 }
@@ -60,7 +61,11 @@ function desiredByApply(
   if (fieldManager === '') throw invalidOptions([missing('fieldManager', 'is required for apply patch')]);
   const fields = configurationOf(body);
   const { object } = decodeObject(type, fields);
-  if (addressed(object, target).metadata.managedFields) throw badRequest('metadata.managedFields must be nil');
+  checkManyLabels(addressed(object, target), target);
+  // Decoding drops empty values, which count here.
+  const given = isRecord(fields) && isRecord(fields['metadata']) ? fields['metadata'] : {};
+  if (given['managedFields']) throw badRequest('metadata.managedFields must be nil');
+  const version = 'resourceVersion' in given ? (object.metadata.resourceVersion ?? '') : undefined;
   const problem = typedProblem(rootOf(type), fields, { allowDuplicates: false });
   if (problem !== undefined) {
     if (!isRecord(fields) || fields['apiVersion'] === undefined) {
@@ -86,15 +91,19 @@ function desiredByApply(
   };
   return (stored) => {
     const result = resultOn(stored);
-    const applied = type.codec.complete?.(result) ?? decodeObject(type, result).object;
-    return addressed(named({ ...applied, metadata: withVersion(applied, object) }, request), target);
+    const decoded = (value: object): KubeObject => decodeObject(type, value).object;
+    const completed = type.codec.complete?.(result);
+    const { apiVersion, kind: name } = type;
+    const applied = completed
+      ? { ...completed, metadata: decoded({ apiVersion, kind: name, metadata: result.metadata }).metadata }
+      : decoded(result);
+    return addressed(named({ ...applied, metadata: withVersion(applied, version) }, request), target);
   };
 }
 
 /** The version that the configuration names, if it does, is the one that it is meant for. */
-function withVersion(applied: KubeObject, sent: KubeObject): KubeObject['metadata'] {
+function withVersion(applied: KubeObject, resourceVersion: string | undefined): KubeObject['metadata'] {
   const { resourceVersion: _, ...metadata } = applied.metadata;
-  const { resourceVersion } = sent.metadata;
   return { ...metadata, ...(resourceVersion !== undefined && { resourceVersion }) };
 }
 

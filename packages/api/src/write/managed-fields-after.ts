@@ -24,7 +24,7 @@ export function writerOf(request: WriteRequest, nowMs: number): Writer {
 export function resetFieldsOf({ target, subresource }: WriteRequest): readonly (readonly string[])[] {
   const { subresources, strategy } = target.kind.resource;
   const rules = subresources.find(({ name }) => name === subresource)?.part?.rules;
-  if (typeof rules === 'object') return rules.keeps;
+  if (typeof rules === 'object') return rules.keeps ?? [];
   const hasStatus = subresources.some(({ name }) => name === 'status');
   if (!hasStatus) return [];
   if (subresource !== 'status') return [['status'], ...(strategy.updateKeeps ?? [])];

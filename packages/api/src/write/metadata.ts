@@ -6,6 +6,7 @@ import { inOrder, withMetadata } from '../object-rules.ts';
 import type { Part } from '../resource.ts';
 import { badRequest, conflict, invalidObject } from '../status.ts';
 import { repeated } from '../validation/checks.ts';
+import { validateLabels } from '../validation/metadata.ts';
 import { type Target, resourceOf } from './target.ts';
 
 /** A random UUID (version 4, RFC 9562). */
@@ -32,7 +33,8 @@ export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target, id
     namespace: _namespace,
     ...rest
   } = metadata;
-  if (resourceVersion !== undefined && resourceVersion !== '' && resourceVersion !== '0') {
+  // Kubernetes ignores a version that is not a number.
+  if (/^0*[1-9]\d*$/u.test(resourceVersion ?? '')) {
     throw badRequest('resourceVersion should not be set on objects to be created');
   }
   return { ...rest, ...(kind.namespaced && { namespace }), ...identity };
@@ -64,6 +66,15 @@ export function withDistinctOwners(object: KubeObject, writer: { warn(text: stri
     `.metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: ${uids.join(', ')}`,
   );
   return withMetadata(object, { ownerReferences: owners.filter((_, index) => !again.has(index)) });
+}
+
+/** More labels than this are validated at once: recording their managers costs many times as much. */
+const manyLabels = 1000;
+
+/** @throws ApiError Invalid. */
+export function checkManyLabels({ metadata: { name, labels = {} } }: KubeObject, { kind }: Target): void {
+  const errors = Object.keys(labels).length > manyLabels ? validateLabels(labels, 'metadata.labels') : [];
+  if (errors.length > 0) throw invalidObject(kind, name, errors);
 }
 
 /** The body's namespace and name must match the URL, or be omitted. @throws ApiError BadRequest. */

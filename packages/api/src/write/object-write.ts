@@ -14,6 +14,7 @@ import type { Clock, Randomness } from '@flotilla/base';
 import type { FieldValidation } from '../decode-body.ts';
 import type { FieldError } from '../field-error.ts';
 import type { KubeObject } from '../object.ts';
+import { withMetadata } from '../object-rules.ts';
 import { generatedName } from '../random-name.ts';
 import { inStoredForm } from '../go-form.ts';
 import { alreadyExists, badRequest, conflict, invalidObject, methodNotAllowed, notFound } from '../status.ts';
@@ -103,7 +104,7 @@ function creation(request: WriteRequest, desired: Desired, dependencies: WriteDe
       const given = { ...sent.metadata, name: isDrawn ? generatedName(generateName, () => randomness.next()) : name };
       const object = withDefaults(
         request,
-        target.kind.toStored({ ...sent, metadata: newMetadata(given, target, identity) }),
+        withDistinctOwners(target.kind.toStored({ ...sent, metadata: newMetadata(given, target, identity) }), request),
         clock,
       );
       const managedFields =
@@ -113,7 +114,7 @@ function creation(request: WriteRequest, desired: Desired, dependencies: WriteDe
       return resource.strategy.prepareForCreate({ ...object, metadata: { ...object.metadata, managedFields } });
     },
     settle(_stored, proposed) {
-      const completed = withDefaults(request, { ...proposed, metadata: { ...proposed.metadata, ...identity } }, clock);
+      const completed = withDefaults(request, withDistinctOwners(withMetadata(proposed, identity), request), clock);
       const object = resource.strategy.prepareForCreate(completed);
       check(target, object, [
         ...resource.validate(object),
@@ -150,7 +151,9 @@ function replacement(
       if (!isApply(request) || sent.metadata.resourceVersion !== undefined) checkVersion(sent, stored, target, part);
       else checkPreconditions({ uid: sent.metadata.uid }, stored, target);
       const nowMs = dependencies.clock.wallMs();
-      const wanted = defaulted(part.merged(sent, stored, timestamp(nowMs)));
+      const whole = part.merged(sent, stored, timestamp(nowMs));
+      // Kubernetes records the managers of a patch before it drops repeated owners.
+      const wanted = defaulted(operation === 'patch' ? whole : withDistinctOwners(whole, request));
       const object = storage?.codec.isCompiled ? inStoredForm(storage.model, wanted, stored) : wanted;
       const managedFields = part.isUnmanaged
         ? stored.metadata.managedFields
@@ -163,17 +166,16 @@ function replacement(
         if (created) return created.settle(undefined, proposed);
         throw absent();
       }
-      const object = prepared(defaulted(proposed), stored);
+      const object = prepared(defaulted(withDistinctOwners(proposed, request)), stored);
       check(target, stored, problems(object, stored));
       if (part.rules === 'object') for (const warning of resource.warnings(object, stored)) request.warn(warning);
       return { type: isOver(object) ? 'delete' : 'put', object };
     },
   };
 
-  /** Other parts than the status have no defaults of their own: those of the whole object have been stored with it. */
   function defaulted(object: KubeObject): KubeObject {
-    if (part.rules === 'status') return resource.statusDefaults(withDistinctOwners(object, request));
-    return part.rules === 'object' ? withDefaults(request, object, dependencies.clock) : object;
+    if (part.rules === 'status') return resource.statusDefaults(object);
+    return part.rules === 'none' ? object : withDefaults(request, object, dependencies.clock);
   }
 
   function prepared(object: KubeObject, stored: KubeObject): KubeObject {
@@ -222,7 +224,7 @@ function withoutVersion(target: Target, desired: Desired): Desired {
 
 function withDefaults(request: WriteRequest, object: KubeObject, clock: Clock): KubeObject {
   const { resource } = request.target.kind;
-  const completed = resource.defaults(withDistinctOwners(object, request));
+  const completed = resource.defaults(object);
   return resource.strategy.defaultTimes?.(completed, timestamp(clock.wallMs())) ?? completed;
 }
 

@@ -88,18 +88,23 @@ function isLabelSelector(text: string): boolean {
 /** A selector that the server does not understand is ignored: that only makes the question wider. */
 function selectorProblems({ resourceAttributes: asked }: Question): readonly string[] {
   const { fieldSelector: fields = {}, labelSelector: labels = {} } = asked ?? {};
-  const isUnderstood = {
-    fieldSelector:
-      (fields.requirements ?? []).every(isComparison) &&
-      (fields.rawSelector ?? '').split(',').every((term) => term === '' || term.includes('=')),
-    labelSelector:
-      (labels.requirements ?? []).every(({ operator }) =>
-        ['In', 'NotIn', 'Exists', 'DoesNotExist'].includes(operator),
-      ) && isLabelSelector(labels.rawSelector ?? ''),
+  const isLabelOperator = ({ operator }: LabelSelectorRequirement): boolean =>
+    ['In', 'NotIn', 'Exists', 'DoesNotExist'].includes(operator);
+  const problemsOf = (name: string, understood: readonly boolean[], isRawValid: boolean): readonly string[] => {
+    if (isRawValid && !understood.includes(false)) return [];
+    return [
+      `spec.resourceAttributes.${name} ${understood.includes(true) ? 'partially ' : ''}ignored due to parse error`,
+    ];
   };
-  return Object.entries(isUnderstood).flatMap(([name, is]) =>
-    is ? [] : [`spec.resourceAttributes.${name} ignored due to parse error`],
-  );
+  const areTerms = (fields.rawSelector ?? '').split(',').every((term) => term === '' || term.includes('='));
+  return [
+    ...problemsOf('fieldSelector', (fields.requirements ?? []).map(isComparison), areTerms),
+    ...problemsOf(
+      'labelSelector',
+      (labels.requirements ?? []).map(isLabelOperator),
+      isLabelSelector(labels.rawSelector ?? ''),
+    ),
+  ];
 }
 
 /** @throws ApiError Invalid. */

@@ -49,6 +49,8 @@ t.test('an invalid access review is refused, and a selector that is not understo
     allowed: true,
     evaluationError: 'spec.resourceAttributes.labelSelector ignored due to parse error',
   });
+  const requirements = ['Exists', 'Newer'].map((operator) => ({ key: 'a', operator }));
+  t.match((await ask({ labelSelector: { requirements } })).status, { evaluationError: /partially ignored/u });
 });
 
 t.test('a review of oneself returns nothing of what was sent', async (t) => {

@@ -18,7 +18,7 @@ import type {
   Variable,
   admissionregistrationV1 as v1,
 } from '../../object.ts';
-import { changed, withOldMetadata } from '../../object-rules.ts';
+import { changed, withResetMetadata } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, knownValue, notEmpty, oneOf, repeated } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
@@ -159,6 +159,9 @@ function statusErrors({ status }: ValidatingAdmissionPolicy): readonly FieldErro
     ...each(status?.typeChecking?.expressionWarnings, 'status.typeChecking.expressionWarnings', (one, path) => [
       ...notEmpty(`${path}.warning`, one.warning),
       ...notEmpty(`${path}.fieldRef`, one.fieldRef.trim()),
+      ...(/^\s*[^\s\p{L}\d_.[$@"'+-]/u.test(one.fieldRef)
+        ? [invalid(`${path}.fieldRef`, one.fieldRef, 'invalid JSONPath: unrecognized character in action')]
+        : []),
     ]),
     ...validateConditions(status?.conditions, 'status.conditions'),
   ];
@@ -244,7 +247,7 @@ export const validatingAdmissionPolicies = defineKind<ValidatingAdmissionPolicy>
   validate: validateValidating,
   validateStatusUpdate: statusErrors,
   raisesGeneration: changed('spec'),
-  strategy: { ...policiesShared.strategy, statusKeeps: [['metadata']], prepareForStatusUpdate: withOldMetadata },
+  strategy: { ...policiesShared.strategy, statusKeeps: [['metadata']], prepareForStatusUpdate: withResetMetadata },
 });
 
 export const mutatingAdmissionPolicies = defineKind<MutatingAdmissionPolicy>({

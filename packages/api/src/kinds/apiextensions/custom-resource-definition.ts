@@ -75,6 +75,8 @@ export const customResourceDefinitions = defineKind<Definition>({
   takesPlainFinalizers: true,
   columns: [nameColumn, createdColumn],
   defaults: withDefaults,
+  statusDefaults: (definition) =>
+    definition.status?.storedVersions?.length ? definition : withStoredVersion(definition, definition.status),
   validate: definitionErrors,
   validateUpdate: definitionUpdateErrors,
   validateStatusUpdate: acceptedNameErrors,
@@ -85,8 +87,6 @@ export const customResourceDefinitions = defineKind<Definition>({
     prepareForCreate: (definition) => withStoredVersion(definition, undefined),
     prepareForUpdate: (definition, old) => withStoredVersion(definition, old.status),
     statusKeeps: [['metadata']],
-    prepareForStatusUpdate: (definition) =>
-      definition.status?.storedVersions?.length ? definition : withStoredVersion(definition, definition.status),
     prepareForDelete: markedForDeletion,
   },
 });

@@ -145,5 +145,6 @@ export const daemonSets = defineKind<DaemonSet>({
   strategy: {
     prepareForCreate: (object) => withTemplateGeneration(object, templateGenerationOf(object)),
     prepareForUpdate: countTemplates,
+    prepareForStatusUpdate: countTemplates,
   },
 });

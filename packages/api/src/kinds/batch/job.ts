@@ -6,6 +6,7 @@ import { humanDuration } from '../../units/duration.ts';
 import type { Job } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
+import { withTemplateLabels } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultJobSpec, withSelector } from './job-defaults.ts';
@@ -57,15 +58,8 @@ export const jobs = defineKind<Job>({
     ageColumn,
     ...templateColumns<Job & { readonly spec: { readonly selector: NonNullable<Job['spec']['selector']> } }>(),
   ],
-  defaults: ({ metadata, spec, ...object }) => {
-    const { labels } = spec.template.metadata ?? {};
-    const isUnlabelled = Object.keys(metadata.labels ?? {}).length === 0;
-    return {
-      ...object,
-      metadata: { ...metadata, ...(labels && isUnlabelled && { labels }) },
-      spec: defaultJobSpec(spec),
-    };
-  },
+  defaults: (object) => ({ ...object, spec: defaultJobSpec(object.spec) }),
+  statusDefaults: withTemplateLabels,
   validate: validateJob,
   validateUpdate: validateJobUpdate,
   validateStatusUpdate: validateJobStatus,

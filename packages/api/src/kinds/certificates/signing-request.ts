@@ -1,7 +1,7 @@
 /**
  * Checks a certificate request (PKCS #10) before it is stored: PEM, well formed, and signed with the key that it asks a certificate for.
  */
-import { X509Certificate, createPublicKey, verify } from 'node:crypto';
+import { X509Certificate, constants, createPublicKey, verify } from 'node:crypto';
 import { messageOf } from '@flotilla/base';
 
 /** The first block of this type; undefined where there is none. */
@@ -49,6 +49,22 @@ const hashes: Readonly<Record<string, string | null>> = {
   '2b6570': null,
 };
 
+const rsaPssId = '2a864886f70d01010a';
+/** By the object identifier in the parameters of RSA-PSS. */
+const pssHashes: Readonly<Record<string, string>> = {
+  '608648016503040201': 'sha256',
+  '608648016503040202': 'sha384',
+  '608648016503040203': 'sha512',
+};
+/** Go takes no other salt than one as long as the hash. */
+const pssOptions = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST };
+
+/** The parameters begin with the hash: `[0] { SEQUENCE { OID } }`. */
+function pssHash(parameters: Element | undefined): string | undefined {
+  const first = (outer: Element | undefined): Element | undefined => outer && elements(outer.content)[0];
+  return pssHashes[first(first(first(parameters)))?.content.toString('hex') ?? ''];
+}
+
 /** Go's messages for a signature that was not made with the key of the request. */
 const mismatches: Readonly<Record<string, string>> = {
   rsa: 'crypto/rsa: verification error',
@@ -65,13 +81,16 @@ function checkSignature(der: Buffer): void {
   const [info, algorithm, signature] = elements(request.content);
   // Version, subject, key, attributes.
   const key = info && elements(info.content)[2];
-  const [oid] = algorithm ? elements(algorithm.content) : [];
+  const [oid, parameters] = algorithm ? elements(algorithm.content) : [];
   if (!info || !key || !oid || !signature) throw new Error(malformed);
-  const hash = hashes[oid.content.toString('hex')];
+  const id = oid.content.toString('hex');
+  const hash = id === rsaPssId ? pssHash(parameters) : hashes[id];
   if (hash === undefined) throw new Error('x509: cannot verify signature: algorithm unimplemented');
   const publicKey = createPublicKey({ key: key.whole, format: 'der', type: 'spki' });
   // A bit string begins with the number of its unused bits.
-  if (!verify(hash, info.whole, publicKey, signature.content.subarray(1))) {
+  if (
+    !verify(hash, info.whole, { key: publicKey, ...(id === rsaPssId && pssOptions) }, signature.content.subarray(1))
+  ) {
     throw new Error(mismatches[publicKey.asymmetricKeyType ?? ''] ?? malformed);
   }
 }

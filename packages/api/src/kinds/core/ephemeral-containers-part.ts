@@ -3,10 +3,9 @@ import type { Pod } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { defaultPodSpec } from '../../pod/pod-defaults.ts';
 import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
 import type { Part } from '../../resource.ts';
-import { onlySpecOf, untouchedBy } from './pod-part.ts';
+import { onlySpecOf } from './pod-part.ts';
 
 const field = 'spec.ephemeralContainers';
 
@@ -24,9 +23,8 @@ export const ephemeralContainersPart: Part = {
   view: (stored) => stored,
   merged: (sent) => sent,
   rules: {
-    keeps: untouchedBy('ephemeralContainers'),
     prepare: (object: Pod, old: Pod) => {
-      const { ephemeralContainers } = defaultPodSpec(object.spec);
+      const { ephemeralContainers } = object.spec;
       return onlySpecOf(object, old, { ...old.spec, ephemeralContainers });
     },
     validate: (object: Pod, old: Pod) =>

@@ -3,8 +3,8 @@ import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
-import type { PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec } from '../../object.ts';
-import { deepEqual } from '../../object-rules.ts';
+import type { PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec, StringMap } from '../../object.ts';
+import { deepEqual, entryOf } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each } from '../../validation/checks.ts';
@@ -49,6 +49,28 @@ function withTransitionTime(
   return { ...volume, status: { ...volume.status, lastPhaseTransitionTime: isStale ? now : time } };
 }
 
+const gaLabels: StringMap = {
+  'failure-domain.beta.kubernetes.io/zone': 'topology.kubernetes.io/zone',
+  'failure-domain.beta.kubernetes.io/region': 'topology.kubernetes.io/region',
+  'beta.kubernetes.io/instance-type': 'node.kubernetes.io/instance-type',
+  'beta.kubernetes.io/arch': 'kubernetes.io/arch',
+  'beta.kubernetes.io/os': 'kubernetes.io/os',
+};
+
+type Affinity = PersistentVolumeSpec['nodeAffinity'];
+
+/** Undoes the one change that a node affinity may have: the move from a beta label to its successor. */
+function withBetaLabels(affinity: Affinity, old: Affinity): Affinity {
+  const nodeSelectorTerms = affinity?.required?.nodeSelectorTerms.map((term, at) => ({
+    ...term,
+    matchExpressions: term.matchExpressions?.map((expression, index) => {
+      const key = old?.required?.nodeSelectorTerms[at]?.matchExpressions?.[index]?.key ?? expression.key;
+      return expression.key === (entryOf(gaLabels, key) ?? '') ? { ...expression, key } : expression;
+    }),
+  }));
+  return nodeSelectorTerms ? { required: { nodeSelectorTerms } } : affinity;
+}
+
 /** A volume keeps its source. Only the secret that its driver needs to expand the volume may be added later. */
 function changeErrors({ spec }: PersistentVolume, { spec: old }: PersistentVolume): readonly FieldError[] {
   const sourceOf = (from: PersistentVolumeSpec): unknown =>
@@ -61,7 +83,7 @@ function changeErrors({ spec }: PersistentVolume, { spec: old }: PersistentVolum
       ? []
       : [forbidden(field, `${field} is immutable after creation`)]),
     ...immutable('volumeMode', spec.volumeMode, old.volumeMode),
-    ...(old.nodeAffinity && !deepEqual(spec.nodeAffinity, old.nodeAffinity)
+    ...(old.nodeAffinity && !deepEqual(withBetaLabels(spec.nodeAffinity, old.nodeAffinity), old.nodeAffinity)
       ? [invalid('nodeAffinity', spec.nodeAffinity, `${fieldIsImmutable}, except for updating from beta label to GA`)]
       : []),
     ...(old.volumeAttributesClassName !== undefined && spec.volumeAttributesClassName === undefined

@@ -1,7 +1,6 @@
 /** The rules that all parts of a pod's spec with endpoints of their own share. */
 import type { Pod, PodSpec } from '../../object.ts';
 import { deepEqual, withMetadata } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
 
 /** The old pod with another spec, whatever else was sent. */
 export function onlySpecOf({ metadata }: Pod, old: Pod, spec: PodSpec): Pod {
@@ -10,10 +9,4 @@ export function onlySpecOf({ metadata }: Pod, old: Pod, spec: PodSpec): Pod {
   const isChanged = !deepEqual(spec, old.spec);
   const kept = { managedFields, resourceVersion, generation: isChanged ? generation + 1 : generation };
   return withMetadata({ ...old, spec }, kept);
-}
-
-/** The fields that a write to such an endpoint leaves as they are. */
-export function untouchedBy(...written: readonly (keyof PodSpec)[]): readonly (readonly string[])[] {
-  const fields = Object.keys(modelOf('core/v1', 'PodSpec').fields);
-  return [...fields.filter((name) => !written.some((one) => one === name)).map((name) => ['spec', name]), ['status']];
 }

@@ -147,11 +147,15 @@ export const pods = defineKind<Pod>({
   strategy: {
     deleteAnswer: 'object',
     prepareForCreate: (object) => ({ ...withAppArmorFields(withSelectedLabels(object)), status: firstStatus(object) }),
-    // A status write, such as a kubelet's, cannot change owner references.
+    // A status write, such as a kubelet's, cannot change owner references or begin a deletion.
     statusKeeps: [['metadata', 'ownerReferences']],
     prepareForStatusUpdate: (object, { metadata, status }) => ({
       ...object,
-      metadata: { ...object.metadata, ownerReferences: metadata.ownerReferences },
+      metadata: {
+        ...object.metadata,
+        ownerReferences: metadata.ownerReferences,
+        deletionTimestamp: metadata.deletionTimestamp,
+      },
       status: withUnreported(object.status ?? {}, status ?? {}),
     }),
     gracePeriodSeconds,

@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { ReplicationController } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
-import { defaultPodTemplate } from '../../pod/pod-defaults.ts';
+import { defaultPodTemplate, withTemplateLabels } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { matchesLabels, requirementsOfMap } from '../../selector/label-selector.ts';
@@ -82,10 +82,8 @@ export const replicationControllers = defineKind<ReplicationController>({
     const { template, selector, replicas = 1 } = object.spec;
     const labels = template?.metadata?.labels;
     const chosen = Object.keys(selector ?? {}).length === 0 ? labels : selector;
-    const hasLabels = Object.keys(object.metadata.labels ?? {}).length > 0;
     return {
       ...object,
-      ...(labels && !hasLabels && { metadata: { ...object.metadata, labels } }),
       spec: {
         ...object.spec,
         replicas,
@@ -94,6 +92,7 @@ export const replicationControllers = defineKind<ReplicationController>({
       },
     };
   },
+  statusDefaults: withTemplateLabels,
   validate: validateController,
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),

@@ -3,12 +3,11 @@ import type { Container, Pod, PodSpec } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, invalid, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { defaultPodOnly, defaultPodSpec } from '../../pod/pod-defaults.ts';
 import { qosClassOf } from '../../pod/qos.ts';
 import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
 import type { Part } from '../../resource.ts';
 import { each } from '../../validation/checks.ts';
-import { onlySpecOf, untouchedBy } from './pod-part.ts';
+import { onlySpecOf } from './pod-part.ts';
 
 const resizable = ['cpu', 'memory'] as const;
 const sides = ['requests', 'limits'] as const;
@@ -86,6 +85,7 @@ function changeErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
 function resizeErrors({ spec, metadata }: Pod, old: Pod): readonly FieldError[] {
   if (isMirrorPod(old)) return [forbidden('[]', 'static pods cannot be resized')];
   if (old.spec.os?.name === 'windows') return [forbidden('[]', 'windows pods cannot be resized')];
+  if (old.spec.resources) return [forbidden('[]', 'pods with pod-level resources cannot be resized')];
   const qosClass = old.status?.qosClass ?? qosClassOf(old.spec);
   // A kubelet that can resize reports the resources of each running container.
   const running = old.status?.containerStatuses?.find(({ state }) => state?.running);
@@ -103,9 +103,8 @@ export const resizePart: Part = {
   view: (stored) => stored,
   merged: (sent) => sent,
   rules: {
-    keeps: untouchedBy('containers', 'initContainers'),
     prepare: (object: Pod, old: Pod) => {
-      const sent = defaultPodOnly(defaultPodSpec(object.spec));
+      const sent = object.spec;
       const { containers, initContainers = [] } = old.spec;
       return onlySpecOf(object, old, {
         ...old.spec,

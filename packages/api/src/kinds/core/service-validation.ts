@@ -22,7 +22,7 @@ import {
   portNumberProblems,
   qualifiedNameProblems,
 } from '../../validation/names.ts';
-import { hasHealthCheck, isExternal, isLoadBalancer } from './service-defaults.ts';
+import { hasHealthCheck, hasNodePorts, isExternal, isLoadBalancer } from './service-defaults.ts';
 
 const types = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
 const policies = ['Cluster', 'Local'];
@@ -87,14 +87,11 @@ function validateFamilies(spec: ServiceSpec): readonly FieldError[] {
 }
 
 function validateAddresses(spec: ServiceSpec): readonly FieldError[] {
-  const { clusterIP = '', clusterIPs = [], ipFamilies = [], type = '' } = spec;
+  const { clusterIP = '', clusterIPs = [], ipFamilies = [] } = spec;
   const field = 'spec.clusterIPs';
   const mismatch =
     clusterIP === '' ? 'must be empty when `clusterIP` is not specified' : 'first value must match `clusterIP`';
   return [
-    ...(isHeadless(spec) && (type === 'LoadBalancer' || type === 'NodePort')
-      ? [invalid(`${field}[0]`, 'None', `may not be set to 'None' for ${type} services`)]
-      : []),
     ...((clusterIPs[0] ?? '') === clusterIP ? [] : [invalid(field, clusterIPs, mismatch)]),
     ...validateFamilies(spec),
     ...(clusterIPs[0] === 'None' && clusterIPs.length > 1
@@ -198,6 +195,9 @@ export function validateService(service: Service): readonly FieldError[] {
     ...validatePorts(spec),
     ...validateLabels(spec.selector, 'spec.selector'),
     ...validateAffinity(spec),
+    ...(isHeadless(spec) && hasNodePorts(spec)
+      ? [invalid('spec.clusterIPs[0]', 'None', `may not be set to 'None' for ${type} services`)]
+      : []),
     ...(hasName ? [] : validateAddresses(spec)),
     ...each(externalIPs, 'spec.externalIPs', (ip, at) => {
       const malformed = ipErrors(at, ip);
@@ -213,6 +213,9 @@ export function validateService(service: Service): readonly FieldError[] {
 /** A service keeps its address while its type needs one. */
 export function validateServiceUpdate(object: Service, { spec: old }: Service): readonly FieldError[] {
   const { spec } = object;
+  // Kubernetes checks these first, and alone: a client must not take a malformed address for a reason to replace the Service.
+  const malformed = spec.type === 'ExternalName' ? [] : validateAddresses(spec);
+  if (malformed.length > 0) return malformed;
   const keepsAddress = spec.type !== 'ExternalName' && old.type !== 'ExternalName' && Boolean(old.clusterIP);
   const { clusterIPs = [], ipFamilies = [], loadBalancerClass } = spec;
   const changedAt = (now: readonly string[], before: readonly string[] = []): readonly number[] =>

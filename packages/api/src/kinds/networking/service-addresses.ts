@@ -9,7 +9,7 @@ import { ipErrors, parseRange, rangeErrors } from '../../validation/addresses.ts
 import { each, formatted, optionalFormatted } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
-import { withOldMetadata } from '../../object-rules.ts';
+import { withResetMetadata } from '../../object-rules.ts';
 
 const shared = { group: 'networking.k8s.io', version: 'v1', namespaced: false } as const;
 /** An address in its shortest form: each has one name. */
@@ -97,5 +97,5 @@ export const serviceCidrs = defineKind<ServiceCIDR>({
   ],
   validate: rangesErrors,
   validateUpdate: rangeChangeErrors,
-  strategy: { statusKeeps: [['metadata']], prepareForStatusUpdate: withOldMetadata },
+  strategy: { prepareForStatusUpdate: withResetMetadata },
 });

@@ -3,7 +3,7 @@ import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { forbidden, invalid } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
-import { changed, withOldMetadata } from '../../object-rules.ts';
+import { changed, withResetMetadata } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { immutable, validateAnnotations, validateLabels } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -40,8 +40,7 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   validateUpdate: (object, old) => immutable('spec', object.spec, old.spec),
   validateStatusUpdate: claimStatusErrors,
   strategy: {
-    statusKeeps: [['metadata']],
-    prepareForStatusUpdate: (object, old) => withOldMetadata(preparedStatus(object, old), old),
+    prepareForStatusUpdate: (object, old) => withResetMetadata(preparedStatus(object, old), old),
     deleteAnswer: 'object',
   },
 });

@@ -10,7 +10,7 @@ import type {
   VolumeAttachment,
   VolumeAttributesClass,
 } from '../../object.ts';
-import { deepEqual, withMetadata, withOldMetadata } from '../../object-rules.ts';
+import { deepEqual, withMetadata, withResetMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, knownValue, nonNegative, notEmpty, repeated, tokenLifeErrors, within } from '../../validation/checks.ts';
@@ -233,7 +233,7 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
   validateStatusUpdate: validateAttachmentStatus,
   strategy: {
     statusKeeps: [['metadata']],
-    prepareForStatusUpdate: withOldMetadata,
+    prepareForStatusUpdate: withResetMetadata,
     allowUnconditionalUpdate: false,
     deleteAnswer: 'object',
   },
