@@ -11,7 +11,7 @@ import type { Case } from './exchange.ts';
 import type { Seed } from './seeds.ts';
 import { publishedBy, startRealServer } from './servers.ts';
 
-const casesAtOnce = 3;
+const casesAtOnce = 8;
 
 export interface Selection {
   readonly seeds: readonly Seed[];
@@ -26,16 +26,27 @@ export async function* realCases(
 ): AsyncGenerator<Case, void, void> {
   const send = await startRealServer(t, seeds);
   const source = { seed, seeds, writes, send, published: await publishedBy(send, seeds) };
-  for (const index of only ?? []) yield await drawCase(source, index);
-  if (only) return;
-  const running: Promise<Case>[] = [];
+  yield* overlapped(only ?? count(), (index) => drawCase(source, index));
+}
+
+function* count(): Generator<number> {
+  for (let index = 0; ; index++) yield index;
+}
+
+/** Works on several cases at once, because each mostly waits for its server. The results keep their order. */
+export async function* overlapped<T, R>(
+  inputs: AsyncIterable<T> | Iterable<T>,
+  work: (input: T) => Promise<R>,
+): AsyncGenerator<R, void, void> {
+  const running: Promise<R>[] = [];
   try {
-    for (let index = 0; ; index++) {
-      const drawn = drawCase(source, index);
-      markHandled(drawn);
-      running.push(drawn);
-      if (running.length === casesAtOnce) yield await (running.shift() as Promise<Case>);
+    for await (const input of inputs) {
+      const result = work(input);
+      markHandled(result);
+      running.push(result);
+      if (running.length === casesAtOnce) yield await (running.shift() as Promise<R>);
     }
+    for (const result of running) yield await result;
   } finally {
     await Promise.allSettled(running);
   }

@@ -13,15 +13,24 @@ const patterns: Readonly<Record<string, RegExp>> = {
   CREDENTIAL: /X509SHA256=\w+/gu,
 };
 
+const anyPattern = new RegExp(
+  Object.values(patterns)
+    .map(({ source }) => source)
+    .join('|'),
+  'u',
+);
+
 export function maskedText(text: string): string {
+  if (!anyPattern.test(text)) return text;
   return Object.entries(patterns).reduce((masked, [name, pattern]) => masked.replace(pattern, name), text);
 }
 
 function mapLeaves(value: unknown, map: (leaf: unknown, key: string) => unknown, key = ''): unknown {
   if (Array.isArray(value)) return value.map((item) => mapLeaves(item, map, key));
   if (!isRecord(value)) return map(value, key);
-  const entries = Object.entries(value).map(([name, inner]) => [map(name, 'name'), mapLeaves(inner, map, name)]);
-  return Object.fromEntries(entries);
+  const mapped: Record<string, unknown> = {};
+  for (const name of Object.keys(value)) mapped[map(name, 'name') as string] = mapLeaves(value[name], map, name);
+  return mapped;
 }
 
 function maskedLeaf(leaf: unknown, key: string): unknown {

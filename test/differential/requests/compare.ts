@@ -3,7 +3,7 @@ import { type Schema, builtinKinds, deepEqual, inOrder, scaleModel } from '@flot
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { masked, maskedText } from './chosen-values.ts';
 import { valueAt } from './edits.ts';
-import { type Answer, isSuccess } from './exchange.ts';
+import { type Answer, type Exchange, isSuccess } from './exchange.ts';
 
 /**
  * - `accepts`, `rejects`: ours does, and Kubernetes does not.
@@ -48,7 +48,7 @@ const matchedPhrases = [
   'field not declared in schema',
 ];
 
-export function compareAnswers(real: Answer, ours: Answer): readonly Difference[] {
+export function compareAnswers({ answer: real, empty = [] }: Exchange, ours: Answer): readonly Difference[] {
   const summaries = { real: summaryOf(real), ours: summaryOf(ours) };
   if (isSuccess(real) !== isSuccess(ours)) {
     const [aspect, rejection] = isSuccess(ours) ? (['accepts', real] as const) : (['rejects', ours] as const);
@@ -62,7 +62,7 @@ export function compareAnswers(real: Answer, ours: Answer): readonly Difference[
   if (isSuccess(real)) {
     const warnings = oneSided(real.warnings.map(generalized), ours.warnings.map(generalized));
     return [
-      ...compareObjects(real.body, ours.body),
+      ...compareObjects(real.body, ours.body, empty),
       ...warnings.map((place) => ({ aspect: 'warnings' as const, place, real: real.warnings, ours: ours.warnings })),
     ];
   }
@@ -101,17 +101,17 @@ function generalized(text: string): string {
 
 function causesOf({ body }: Answer): readonly string[] {
   const causes = (valueAt(body, ['details', 'causes']) ?? []) as readonly JsonObject[];
-  if (causes.length === 0) return [generalized(textOf(body['message']))];
+  if (!causes.some(({ field }) => field)) return [generalized(textOf(body['message']))];
   return causes
     .map(({ field, reason }) => `${generalized(textOf(field))} ${textOf(reason).replace('FieldValue', '')}`)
     .sort();
 }
 
-function compareObjects(real: JsonObject, ours: JsonObject): readonly Difference[] {
+function compareObjects(real: JsonObject, ours: JsonObject, empty: readonly string[]): readonly Difference[] {
   const [a, b] = [real, ours].map((body) => {
     const type = { apiVersion: textOf(body['apiVersion']), kind: textOf(body['kind']) };
     const model = type.kind === 'Scale' ? scaleModel : builtinKinds.byType(type)?.model;
-    const { metadata = {}, ...object } = masked(body);
+    const { metadata = {}, ...object } = masked(type.kind === 'SelfSubjectRulesReview' ? withSortedRules(body) : body);
     const {
       managedFields = [],
       name,
@@ -119,15 +119,29 @@ function compareObjects(real: JsonObject, ours: JsonObject): readonly Difference
     } = metadata as { managedFields?: readonly JsonObject[]; name?: string };
     return {
       object: asGoReads(model, { ...object, metadata: { ...others, ...(name && { name }) } }),
-      managers: ownedPaths(managedFields),
+      managers: managedFields,
     };
   });
   const fields = [...leafDifferences(a?.object, b?.object, '')].map((difference): Difference => {
     const { path, real, ours } = difference;
-    return { aspect: 'object', place: `${sideOf(difference)} ${generalized(path)}`, real, ours };
+    const cause = path === '.metadata.generation' && empty.length > 0 ? atEmpty : '';
+    return { aspect: 'object', place: `${sideOf(difference)} ${generalized(path)}${cause}`, real, ours };
   });
   // Other fields have other managers.
-  return fields.length > 0 ? fields : compareManagers(a?.managers ?? [], b?.managers ?? []);
+  if (fields.length > 0 || deepEqual(a?.managers, b?.managers)) return fields;
+  return compareManagers(ownedPaths(a?.managers ?? []), ownedPaths(b?.managers ?? []), empty);
+}
+
+const atEmpty = ' at an empty collection';
+
+/** The order of rules is unspecified. */
+function withSortedRules(review: JsonObject): JsonObject {
+  const textOfRule = (rule: unknown): string => JSON.stringify(inOrder(rule));
+  const status = Object.entries(review['status'] ?? {}).map(([key, value]: [string, unknown]) => [
+    key,
+    Array.isArray(value) ? value.map(textOfRule).sort() : value,
+  ]);
+  return { ...review, status: Object.fromEntries(status) };
 }
 
 /** Each owned field as `manager apiVersion|Update/object.spec.replicas`. The order of entries follows from their times, which differ. */
@@ -145,14 +159,27 @@ function ownedPaths(entries: readonly JsonObject[]): readonly string[] {
   });
 }
 
-/** Reports the first field that only one side has: the others mostly have the same cause. */
-function compareManagers(realPaths: readonly string[], ourPaths: readonly string[]): readonly Difference[] {
+/**
+ * Reports the first field that only one side has: the others mostly have the same cause. Fields that hold an empty collection of the
+ * request, or lie in one, come last, and so do the times that change with them.
+ */
+function compareManagers(
+  realPaths: readonly string[],
+  ourPaths: readonly string[],
+  empty: readonly string[],
+): readonly Difference[] {
   const [realSet, ourSet] = [new Set(realPaths), new Set(ourPaths)];
   const [real, ours] = [realPaths.filter((path) => !ourSet.has(path)), ourPaths.filter((path) => !realSet.has(path))];
-  const first = real[0] ?? ours[0];
-  if (first === undefined) return [];
-  const path = first.replace(/^[^|]*\|/u, '').replace(/\.k:\{.*?\}|\.v:".*?"/gu, '[]');
-  return [{ aspect: 'managers', place: `${real.length > 0 ? 'lacks' : 'adds'} ${generalized(path)}`, real, ours }];
+  const shortened = (path: string): string => path.replace(/^[^|]*\|/u, '').replace(/\.k:\{.*?\}|\.v:".*?"/gu, '[]');
+  const places = [...real.map((path) => `lacks ${shortened(path)}`), ...ours.map((path) => `adds ${shortened(path)}`)];
+  if (places.length === 0) return [];
+  if (realPaths.length === 0 && ours.length > 2) return [{ aspect: 'managers', place: 'adds all', real, ours }];
+  const isAtEmpty = (place: string): boolean => {
+    const field = place.replace(/^[^.]*/u, '');
+    return empty.some((path) => path.startsWith(field) || field.startsWith(path));
+  };
+  const other = places.find((one) => !isAtEmpty(one));
+  return [{ aspect: 'managers', place: generalized(other ?? places[0] ?? '') + (other ? '' : atEmpty), real, ours }];
 }
 
 /** Leaves out the fields that a Go client can't tell from absent ones: nulls, and the zero values of fields that are no pointers. */

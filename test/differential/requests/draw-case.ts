@@ -4,16 +4,7 @@
  */
 import { type JsonObject, seededRandomness } from '@flotilla/base';
 import { type Dice, type Published, diceOf, editDrawer } from './draw-edits.ts';
-import {
-  type Edit,
-  directives,
-  editText,
-  edited,
-  hasEmptyCollection,
-  jsonPatch,
-  mergePatch,
-  valueAt,
-} from './edits.ts';
+import { type Edit, directives, editText, edited, emptyCollections, jsonPatch, mergePatch, valueAt } from './edits.ts';
 import { type Case, type Exchange, type Request, type Send, hangUp, isStored, isSuccess } from './exchange.ts';
 import type { Seed, Version } from './seeds.ts';
 
@@ -72,9 +63,8 @@ function requestOf(write: Write, { name, dice }: { readonly name: string; readon
 }
 
 function titleOf(write: Write): string {
-  const { verb, subresource, manager, edits, version } = write;
-  const hasEmpty = hasEmptyCollection(version.model, resultOf(write));
-  const words = [verb, subresource, verb === 'apply' && `by ${manager}`, hasEmpty && 'with an empty collection'];
+  const { verb, subresource, manager, edits, isDryRun } = write;
+  const words = [isDryRun && 'dry-run', verb, subresource, verb === 'apply' && `by ${manager}`];
   const head = words.filter(Boolean).join(' ');
   return edits.length === 0 ? head : `${head}: ${edits.map(editText).join('; ')}`;
 }
@@ -117,10 +107,12 @@ export async function drawCase({ seed, seeds, writes, published, send }: CaseSou
   async function write(wanted: Write): Promise<void> {
     const isDryRun = life !== 'review' && (wanted.isDryRun || life === 'standing' || wanted.edits.some(movesObject));
     const request = requestOf({ ...wanted, isDryRun }, { name, dice });
-    const { answer } = await ask({ title: titleOf(wanted), request, isDryRun: isDryRun || life === 'review' });
+    const empty = emptyCollections(wanted.version.model, resultOf(wanted));
+    const title = titleOf({ ...wanted, isDryRun });
+    const { answer } = await ask({ title, request, empty, isDryRun: isDryRun || life === 'review' });
     if (wanted.verb !== 'apply' || isDryRun || !isSuccess(answer)) return;
     applied.set(`${wanted.manager} ${wanted.subresource ?? ''}`, resultOf(wanted));
-    await ask({ title: 'apply again', request, isDryRun });
+    await ask({ title: `again ${title}`, request, empty, isDryRun });
   }
 
   function drawEdits(version: Version, base: JsonObject, focus?: string): readonly Edit[] {

@@ -37,27 +37,28 @@ interface Place extends Slot {
   readonly value: unknown;
 }
 
-function* placesIn(place: Place, published?: Published): Generator<Place> {
-  const { schema, value, path } = place;
-  const inner = function* (step: string | number, slot: Partial<Slot>): Generator<Place> {
-    const next = { ...place, ...slot, path: [...path, step], value: (value as Record<string, unknown>)[step] };
-    yield next;
-    if (next.name !== 'managedFields') yield* placesIn(next, published);
-  };
-  if (schema.type === 'list' && Array.isArray(value))
-    for (const index of value.keys()) yield* inner(index, { schema: schema.items });
-  if (!isRecord(value)) return;
-  if (schema.type === 'map') for (const key of Object.keys(value)) yield* inner(key, { schema: schema.values });
-  if (schema.type === 'model')
-    for (const [name, field] of fieldsOf(schema, published)) yield* inner(name, { model: schema, name, ...field });
-}
-
 function fieldsOf(model: Model, published?: Published): readonly (readonly [string, Field])[] {
   return Object.entries(model.fields).filter(([name]) => published?.has(model, name) ?? true);
 }
 
-function placesOf(model: Model, value: unknown, published?: Published): readonly Place[] {
-  return [...placesIn({ model, name: '', schema: model, path: [], value }, published)];
+function placesOf(root: Model, object: unknown, published?: Published): readonly Place[] {
+  const places: Place[] = [];
+  const visit = ({ model, name, schema, path, value }: Place): void => {
+    const inner = (step: string | number, slot: Slot): void => {
+      const next = { path: [...path, step], value: (value as Record<string, unknown>)[step], ...slot };
+      places.push(next);
+      if (slot.name !== 'managedFields') visit(next);
+    };
+    if (schema.type === 'list' && Array.isArray(value))
+      for (const index of value.keys()) inner(index, { model, name, schema: schema.items });
+    if (!isRecord(value)) return;
+    if (schema.type === 'map') for (const key of Object.keys(value)) inner(key, { model, name, schema: schema.values });
+    if (schema.type === 'model')
+      for (const [key, field] of fieldsOf(schema, published))
+        inner(key, { model: schema, name: key, schema: field.schema });
+  };
+  visit({ model: root, name: '', schema: root, path: [], value: object });
+  return places;
 }
 
 const slotKey = ({ model, name, schema }: Slot): string => `${model.name} ${name} ${schema.type}`;

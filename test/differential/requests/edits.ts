@@ -28,15 +28,20 @@ export function editText({ path, value }: Edit): string {
   return `${place} = ${JSON.stringify(value).replace(/a{64,}/gu, ({ length }) => `a×${length}`)}`;
 }
 
-/** Go tells an empty list or map from an absent one, and our objects do not. */
-export function hasEmptyCollection(schema: Schema | undefined, value: unknown): boolean {
-  if (schema?.type === 'bytes') return value === '';
-  if (typeof value !== 'object' || value === null) return false;
+/** The paths of empty lists, maps and bytes, as in `.spec.containers[].args`. Go tells them from absent ones, and our objects do not. */
+export function emptyCollections(schema: Schema | undefined, value: unknown, path = ''): readonly string[] {
+  if (schema?.type === 'bytes') return value === '' ? [path] : [];
+  if (typeof value !== 'object' || value === null) return [];
   const entries = Object.entries(value);
   if (schema?.type === 'model')
-    return entries.some(([key, inner]) => hasEmptyCollection(schema.fields[key]?.schema, inner));
-  const parts = schema?.type === 'list' ? schema.items : schema?.type === 'map' ? schema.values : undefined;
-  return parts !== undefined && (entries.length === 0 || entries.some(([, inner]) => hasEmptyCollection(parts, inner)));
+    return entries.flatMap(([key, inner]) => emptyCollections(schema.fields[key]?.schema, inner, `${path}.${key}`));
+  if (schema?.type !== 'list' && schema?.type !== 'map') return [];
+  if (entries.length === 0) return [path];
+  return entries.flatMap(([key, inner]) =>
+    schema.type === 'list'
+      ? emptyCollections(schema.items, inner, `${path}[]`)
+      : emptyCollections(schema.values, inner, `${path}.${key}`),
+  );
 }
 
 export function jsonPatch(edits: readonly Edit[]): readonly JsonObject[] {

@@ -23,6 +23,8 @@ export interface Exchange {
   readonly title: string;
   readonly request: Request;
   readonly isDryRun: boolean;
+  /** The paths of the empty lists and maps in the object that the request asks for. */
+  readonly empty?: readonly string[];
   /** The real server's. */
   readonly answer: Answer;
 }

@@ -1,5 +1,6 @@
 /** Counts the differences of a run by signature, and keeps the shortest example of each. */
 import { acceptedUnder } from '../accepted.ts';
+import { overlapped } from './cases.ts';
 import { type Difference, isMinor } from './compare.ts';
 import { type Case, type Send, isEffective, isSuccess } from './exchange.ts';
 import { type Compared, replayCase } from './replay-case.ts';
@@ -20,6 +21,8 @@ export interface Outcome {
   /** The requests with a difference that is not accepted, and those with accepted ones only. */
   failed: number;
   accepted: number;
+  /** The indexes of the cases that have a failed request. */
+  readonly failedCases: Set<number>;
   readonly findings: Map<string, Finding>;
 }
 
@@ -41,12 +44,19 @@ export interface Run {
   /** To our server. */
   readonly send: Send;
   readonly requests: number;
-  readonly onCase?: (compared: readonly Compared[], outcome: Outcome) => void;
+  readonly onCase?: (compared: readonly Compared[], outcome: Outcome, one: Case) => void;
 }
 
 export async function compareCases({ cases, send, requests, onCase }: Run): Promise<Outcome> {
   const isListed = acceptedUnder('Accepted differences in requests');
-  const outcome: Outcome = { requests: 0, succeeded: 0, failed: 0, accepted: 0, findings: new Map() };
+  const outcome: Outcome = {
+    requests: 0,
+    succeeded: 0,
+    failed: 0,
+    accepted: 0,
+    failedCases: new Set(),
+    findings: new Map(),
+  };
   const note = (one: Case, steps: readonly Compared[], difference: Difference): Finding['status'] => {
     const place = difference.place.replace(/(?:spec\.jobTemplate\.)?(?:spec\.)?template\.spec\./u, 'spec.');
     const text = `${one.kind} ${difference.aspect} ${place}`;
@@ -67,16 +77,17 @@ export async function compareCases({ cases, send, requests, onCase }: Run): Prom
     if (example.length < finding.example.length) finding.example = example;
     return status;
   };
-  for await (const one of cases) {
-    const compared = await replayCase(one, send);
+  const replayed = overlapped(cases, async (one) => ({ one, compared: await replayCase(one, send) }));
+  for await (const { one, compared } of replayed) {
     for (const [at, { exchange, differences }] of compared.entries()) {
       const statuses = differences.map((difference) => note(one, compared.slice(0, at + 1), difference));
       outcome.requests++;
       if (isSuccess(exchange.answer)) outcome.succeeded++;
+      if (statuses.includes('failure')) outcome.failedCases.add(one.index);
       if (statuses.includes('failure')) outcome.failed++;
       else if (statuses.includes('accepted')) outcome.accepted++;
     }
-    onCase?.(compared, outcome);
+    onCase?.(compared, outcome, one);
     if (outcome.requests >= requests) break;
   }
   return outcome;

@@ -62,6 +62,7 @@ try {
     });
     for (const text of describeFindings(outcome, SHOW === 'accepted' || SHOW === 'minor' ? SHOW : 'failure'))
       console.log(text);
+    if (outcome.failed > 0) console.log(`To repeat these alone: CASE=${[...outcome.failedCases].join(',')}`);
     console.log(summaryOf(outcome));
     if (outcome.failed > 0) process.exitCode = 1;
   }

@@ -13,28 +13,41 @@ export interface Compared {
 
 const versionOf = (object: JsonObject): unknown => valueAt(object, ['metadata', 'resourceVersion']);
 
+/** Both servers give a condition without `lastUpdateTime` the current second, but only our clock is set ahead between writes. */
+function isRenewed(before: JsonObject, after: JsonObject): boolean {
+  const [old, now] = [before, after].map((object) =>
+    JSON.stringify(object['status'])
+      ?.match(/"lastUpdateTime":"[^"]*"/gu)
+      ?.join(),
+  );
+  return old !== undefined && old !== now;
+}
+
 /** Ends early once the servers have stored different objects: all later answers would differ for the same reason. */
 export async function replayCase({ exchanges }: Case, send: Send): Promise<readonly Compared[]> {
   const compared: Compared[] = [];
   let stored: { readonly real: JsonObject; readonly ours: JsonObject } | undefined;
   let translate = (request: Request): Request => request;
+  /** Kubernetes stores empty bytes without showing them, so they affect later writes. */
+  const emptyBytes: string[] = [];
   for (const exchange of exchanges) {
-    const { answer: real, request } = exchange;
+    const { answer: real, request, empty = [] } = exchange;
     const ours = await send(translate(request));
-    const differences = [...compareAnswers(real, ours)];
+    const differences = [...compareAnswers({ ...exchange, empty: [...empty, ...emptyBytes] }, ours)];
     compared.push({ exchange, ours, differences });
     if (!isEffective(exchange, real) && !isEffective(exchange, ours)) continue;
     const isStanding = request.method === 'GET' && !stored;
     if (!differences.every(isMinor) && !isStanding) break;
     if (!isStored(exchange, real)) continue;
     const isKept = stored && request.method !== 'GET' && versionOf(stored.real) === versionOf(real.body);
-    if (isKept && stored && versionOf(stored.ours) !== versionOf(ours.body))
+    if (isKept && stored && versionOf(stored.ours) !== versionOf(ours.body) && !isRenewed(stored.ours, ours.body))
       differences.push({
         aspect: 'writes',
         place: exchange.title.replace(/:.*/su, ''),
         real: 'no change',
         ours: 'a new version',
       });
+    emptyBytes.push(...empty.filter((path) => path.endsWith('.caBundle')));
     stored = { real: real.body, ours: ours.body };
     translate = translator(real.body, ours.body);
   }

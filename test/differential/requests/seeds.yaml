@@ -114,7 +114,7 @@ template:
 ---
 {apiVersion: apps/v1, kind: DaemonSet, metadata: {name: s}, spec: {updateStrategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}, selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: i}]}}}, status: {numberReady: 1, collisionCount: 2}}
 ---
-{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: s}, spec: {serviceName: a, ordinals: {start: 1}, persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}, updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 1}}, volumeClaimTemplates: [{metadata: {name: d}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}], selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: i, volumeMounts: [{name: d, mountPath: /d}]}]}}}, status: {replicas: 2, readyReplicas: 1}}
+{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: s}, spec: {serviceName: a, ordinals: {start: 1}, persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}, updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 1, maxUnavailable: 2}}, volumeClaimTemplates: [{metadata: {name: d}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}], selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: i, volumeMounts: [{name: d, mountPath: /d}]}]}}}, status: {replicas: 2, readyReplicas: 1}}
 ---
 {apiVersion: apps/v1, kind: ControllerRevision, metadata: {name: s}, revision: 1, data: {a: b}}
 ---
@@ -136,7 +136,7 @@ template:
 ---
 {apiVersion: networking.k8s.io/v1, kind: IPAddress, metadata: {name: 192.0.2.9}, spec: {parentRef: {group: a.b, resource: things, name: a, namespace: a}}}
 ---
-{apiVersion: networking.k8s.io/v1, kind: ServiceCIDR, metadata: {name: standing}, spec: {cidrs: ["2001:db8::/112"]}}
+{apiVersion: networking.k8s.io/v1, kind: ServiceCIDR, metadata: {name: standing, finalizers: [networking.k8s.io/service-cidr-finalizer]}, spec: {cidrs: ["2001:db8::/112"]}}
 ---
 {apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: s}, addressType: IPv4, ports: [{name: a, port: 1}], endpoints: [{addresses: [192.0.2.1], hostname: a, nodeName: n, zone: z, hints: {forZones: [{name: z}], forNodes: [{name: n}]}}]}
 ---

@@ -1,4 +1,5 @@
 /** The two API servers, with the same settings and the objects that all cases rely on. */
+import { timestamp } from '@flotilla/api';
 import { type JsonObject, systemClock } from '@flotilla/base';
 import { selfSigned, startTestApiServer } from '../../components/api-server.ts';
 import { startControlPlane } from '../../control-plane/control-plane.ts';
@@ -37,11 +38,24 @@ export async function startRealServer(t: Teardown, seeds: readonly Seed[]): Prom
     `--disable-admission-plugins=${disabledPlugins.join(',')}`,
     `--feature-gates=${gates.map((gate) => `${gate}=true`).join(',')}`,
   ];
-  const { server, tls } = await startControlPlane(t, { store: 'real', apiserver: 'real', flags: { apiserver } });
+  const flags = { apiserver, store: ['--unsafe-no-fsync=true'] };
+  const { server, tls } = await startControlPlane(t, { store: 'real', apiserver: 'real', flags });
   const { send, close } = sender(server, tls);
   t.teardown(close);
-  await prepare(send, seeds);
+  await prepare(send, seeds, markReady);
   return send;
+}
+
+/** Does the work of kube-controller-manager for a ServiceCIDR. Our API server does it by itself. */
+async function markReady(send: Send, path: string): Promise<void> {
+  if (!path.includes('/servicecidrs/')) return;
+  const ready = { type: 'Ready', status: 'True', reason: '', message: 'Kubernetes Service CIDR is ready' };
+  await send({
+    method: 'PATCH',
+    path: `${path}/status?fieldManager=kube-apiserver`,
+    contentType: 'application/merge-patch+json',
+    body: { status: { conditions: [{ ...ready, lastTransitionTime: timestamp(systemClock.wallMs()) }] } },
+  });
 }
 
 export async function startOurServer(t: Teardown, seeds: readonly Seed[]): Promise<Send> {
@@ -73,13 +87,15 @@ const lastConditions: Readonly<Record<string, string>> = {
   CustomResourceDefinition: 'Established',
   APIService: 'Available',
   FlowSchema: 'Dangling',
+  ServiceCIDR: 'Ready',
 };
 
-async function prepare(send: Send, seeds: readonly Seed[]): Promise<void> {
+async function prepare(send: Send, seeds: readonly Seed[], onCreated?: typeof markReady): Promise<void> {
   const create = async (path: string, body: JsonObject): Promise<void> => {
     const name = valueAt(body, ['metadata', 'name']) as string;
     const answer = await send({ method: 'POST', path, body });
     if (!isSuccess(answer)) throw new Error(`POST ${path}: ${JSON.stringify(answer.body)}`);
+    await onCreated?.(send, `${path}/${name}`);
     const wanted = lastConditions[body['kind'] as string];
     if (wanted === undefined) return;
     await until(`${name} has the condition ${wanted}`, async () => {
