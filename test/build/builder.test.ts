@@ -1,4 +1,5 @@
 /** The builder without RUN: its language, its cache, and that nothing outside the context is read or written. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, renameSync, symlinkSync, utimesSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -28,7 +29,10 @@ t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
       'RUN --mount=type=secret,id=a,required true': /secret a: not found/,
       'RUN <<EOF': /no line ends the here-document EOF/,
       'ADD https://example.com/a.git /': /Git repositories are not supported/,
-      'COPY --chmod=u+x Dockerfile /': /must be an octal mode/,
+      'COPY --chmod=u+q Dockerfile /': /must be a mode such as/,
+      'ENV A=a\0b': /NUL/,
+      [`ENV A=${'${A:-'.repeat(5000)}`]: /nested too deeply/,
+      [`ENV A=${'${PATH//?/$PATH}'.repeat(50)}`]: /expand to more than/,
       'COPY --chown=nobody Dockerfile /': /"nobody"/,
       'COPY missing /': /"missing" not found in the build context/,
       'COPY Dockerfile .wh.bin /file': /more than one source/,
@@ -49,6 +53,9 @@ t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
       await t.rejects(building, { message: /Dockerfile:3: / });
     }
     await t.rejects(build({ Dockerfile: '# syntax=other/frontend\nFROM base' }), { message: /:1: the directive/ });
+    const blocking = newContext({});
+    execFileSync('busybox', ['mkfifo', join(blocking, '.dockerignore')]);
+    await t.rejects(build(blocking, { dockerfileText: 'FROM base' }), { message: /not a regular file/ });
     await t.rejects(build({ Dockerfile: 'FROM base AS a' }, { target: 'b' }), { message: /named stages are: a$/ });
     t.equal(library.find('built'), undefined);
   });
@@ -82,6 +89,53 @@ t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
     t.strictSame([files.get('/one')?.text, files.get('/two')?.text], ['"a/b.c/d.e" $P \\n\n', '$P\n']);
     t.match(config, { ExposedPorts: { '7/udp': {}, '8/udp': {} }, Cmd: ['bash', '-c', 'run it'] });
     t.match(output, /WARNING: the Dockerfile has no ARG TYPO/);
+  });
+
+  await t.test('idioms of public Dockerfiles', async (t) => {
+    const { config, files, output } = await build({
+      Dockerfile: `# check=error=true
+FROM scratch AS parent
+ENV VERSION=env LATER=env
+ARG VERSION=arg LATER=arg
+FROM parent
+ENV LATER=last
+ADD --chown=5:6 a.tar /
+COPY --exclude=dir private /excluded
+LABEL seen="$VERSION $LATER"
+EXPOSE 8080:80 127.0.0.1:53:53/udp
+COPY --chmod=+x go.mod /executable
+COPY --chmod=u=rwX,go=rX private /opened
+COPY --chmod=770 private /new/shared
+COPY --parents **/main.go /go/`,
+      '.dockerignore': '**\n!**/*.go\n!go.mod\n!private\n!linked\n!a.tar',
+      'a.tar': await tarOf([{ name: 'packed', text: '', mode: 0o644 }]),
+      'go.mod': { text: '', mode: 0o640 },
+      'private/dir/key': { text: '', mode: 0o600 },
+      'cmd/deep/er/main.go': '',
+      linked: { link: 'cmd' },
+    });
+    t.match(output, /WARNING: .*Dockerfile:1: .*no checks/);
+    t.strictSame([config['Labels'], config['ExposedPorts']], [{ seen: 'arg last' }, { '80/tcp': {}, '53/udp': {} }]);
+    t.strictSame(
+      ['/executable', '/opened/dir', '/opened/dir/key', '/new', '/new/shared'].map((path) => files.get(path)?.kind),
+      ['file 751 0:0', 'directory 755 0:0', 'file 644 0:0', 'directory 755 0:0', 'directory 770 0:0'],
+    );
+    t.strictSame([files.get('/packed')?.kind, files.has('/excluded/dir')], ['file 644 5:6', false]);
+    t.strictSame(
+      [...files.keys()].filter((path) => path.endsWith('.go')),
+      ['/go/cmd/deep/er/main.go'],
+    );
+  });
+
+  await t.test('wildcards cost no exponential time, and a long build can be interrupted', async (t) => {
+    const [stars, name, loop] = [`${'*a'.repeat(12)}b`, 'a'.repeat(200), { link: '/' }];
+    const Dockerfile = `FROM scratch\nARG A=${name}\nENV B=\${A##${stars}}\nCOPY ${stars} ${'*/l1/'.repeat(20)}x . /`;
+    const { files } = await build({ Dockerfile, '.dockerignore': stars, [name]: '', l1: loop, l2: loop, l3: loop });
+    t.ok(files.has(`/${name}`));
+    const stop = new AbortController();
+    const onLine = (line: string): void => void (line.includes('DONE') && setImmediate(() => stop.abort()));
+    const building = build({ Dockerfile: `FROM base\n${'LABEL a=b\n'.repeat(100)}` }, { signal: stop.signal, onLine });
+    await t.rejects(building, { message: /interrupted$/ });
   });
 
   await t.test('steps are cached by content', async (t) => {
@@ -154,11 +208,14 @@ t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
   });
 
   await t.test('the file of a secret is not copied', async (t) => {
-    const building = build(
-      { Dockerfile: 'FROM base\nCOPY . /', token: 'sesame' },
-      { secrets: { t: Buffer.from('sesame') } },
-    );
-    await t.rejects(building, { message: /\/token would hold the secret "t"/ });
+    const secrets = { t: Buffer.from('sesame') };
+    const message = /token would bring the secret "t"/;
+    const context = newContext({ Dockerfile: 'FROM base\nCOPY . /', token: 'sesame' });
+    await t.rejects(build(context, { secrets }), { message });
+    await build(context);
+    await t.rejects(build(context, { secrets }), { message }, 'nor does it come from the cache');
+    const packed = { Dockerfile: 'FROM base\nADD a.tar /', 'a.tar': await tarOf([{ name: 'token', text: 'sesame' }]) };
+    await t.rejects(build(packed, { secrets }), { message });
   });
 
   await t.test("nor is a cluster's state", async (t) => {

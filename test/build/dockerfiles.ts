@@ -1,4 +1,10 @@
-/** The projects that are built beside buildah. `BASE` is an argument with the name of the image of `baseEntries`. */
+/**
+ * The projects that are built beside buildah. `BASE` is an argument with the name of the image of `baseEntries`.
+ *
+ * They avoid what buildah does otherwise than BuildKit, which we follow: exceptions with `**` in `.dockerignore`, ranges in EXPOSE,
+ * symbolic modes, `--chmod` on the destination directory, `--chown` on an archive, `--exclude` below the source, ARG after ENV and in a
+ * child stage, SHELL for CMD, and `\$` in the here-documents of COPY. `builder.test.ts` has those.
+ */
 import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
 import { tarOf } from '@flotilla/oci/test/support/image-bench';
@@ -212,5 +218,44 @@ COPY --exclude=**/*.js --exclude=**/key src /excluded/
 COPY --parents src/deep/b.js package.json /parents/
 COPY --parents src/./deep/*.js /pivot/
 HEALTHCHECK NONE`,
+  },
+  {
+    name: 'a user and its directories',
+    files: sources,
+    dockerfile: `FROM $BASE AS build
+USER web
+WORKDIR /home/web/app
+COPY --chown=web:web . .
+RUN mkdir -p out/empty && ln -s ../src out/link && touch out/a && chmod 2750 out/empty && ln out/a out/b
+FROM $BASE
+COPY --from=build /home/web/app /app
+COPY --from=build /home/web/app/out/* /each/
+COPY --from=build /lib /copied-lib
+COPY --link --from=build /etc/passwd /etc/group /var/`,
+  },
+  {
+    name: 'variables in here-documents',
+    dockerfile: `FROM $BASE
+ENV WHO=world
+COPY <<EOF /one
+hello $WHO 'single' a\\nb
+EOF
+COPY <<"EOF" /two
+hello $WHO
+EOF
+COPY --chmod=755 <<-EOF /three
+\thello
+\tEOF
+RUN <<EOF cat >/five
+$WHO
+EOF`,
+  },
+  {
+    name: 'mounts at new paths',
+    files: sources,
+    dockerfile: `FROM $BASE
+WORKDIR /app
+RUN --mount=type=cache,target=/root/.cache/pip --mount=type=bind,source=package.json,target=package.json cp package.json copy
+RUN --mount=type=bind,target=/src,rw touch /src/x && ls /src >/listed`,
   },
 ];

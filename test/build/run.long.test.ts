@@ -117,6 +117,11 @@ COPY --from=first /private /copied`,
     const run = (command: string, options = {}) =>
       build({ Dockerfile: `FROM base\nRUN ${command}` }, { network: 'none', ...options });
     await t.rejects(run('exit 3'), { message: /Dockerfile:2: RUN exit 3: .*exit code 3$/ });
+    const widths: number[] = [];
+    const measure = (line: string): void => void widths.push(line.length);
+    const whiteout = run('head -c 200000 /dev/zero; touch /bin/.wh.ls', { onLine: measure });
+    await t.rejects(whiteout, { message: /cannot begin with \.wh\./ });
+    t.ok(Math.max(...widths) < 100_000, 'an endless line is split');
     await t.rejects(run('["missing"]'), { message: /Dockerfile:2: .*executable file not found/ });
     const stop = new AbortController();
     const onLine = (line: string): void => void (line.endsWith(' started') && stop.abort());

@@ -68,6 +68,7 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
   const { dockerfile, context } = readSources(request);
   const target = targetOf(dockerfile, request.target);
   const givenArgs = new Map(Object.entries(request.args ?? {}));
+  for (const warning of dockerfile.warnings) report(`WARNING: ${warning}`);
   for (const name of undeclaredArgs(dockerfile, givenArgs)) report(`WARNING: the Dockerfile has no ARG ${name}`);
   const beginStep = createProgress(report, clock);
   const cache = openBuildCache(library.store);

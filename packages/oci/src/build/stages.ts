@@ -1,4 +1,5 @@
 /** Executes the stages of a Dockerfile. A stage is built when another one first needs it, so unused ones are not. */
+import { setImmediate } from 'node:timers/promises';
 import { OperatingError, assert, messageOf } from '@flotilla/base';
 import { formatPlatform } from '../format/manifest.ts';
 import { type Dockerfile, type Instruction, type StageSource, failureAt } from './dockerfile/parser.ts';
@@ -24,6 +25,8 @@ const layerInstructions: Readonly<Record<string, (scope: Scope) => Promise<Layer
   RUN: planRun,
   WORKDIR: planWorkdir,
 };
+
+const inputsPerTurn = 64;
 
 /** @throws OperatingError `BUILD_FAILED` */
 export async function buildStage(target: StageSource, options: StagesOptions): Promise<Stage> {
@@ -110,7 +113,9 @@ async function findOrMake(
 ): Promise<StepResult> {
   const { cache, clock, signal } = options;
   const progress = options.beginStep(title);
-  const key = keyOf([stage.layers.map(({ digest }) => digest), keyOf(step.inputs)]);
+  const inputs = [];
+  for (const input of step.inputs) if (inputs.push(input) % inputsPerTurn === 0) await checkpoint(signal);
+  const key = keyOf([stage.layers.map(({ digest }) => digest), keyOf(inputs)]);
   const known = options.noCache ? undefined : cache.find(key);
   if (known) {
     progress.cached();
@@ -128,10 +133,16 @@ async function findOrMake(
   return result;
 }
 
+/** Lets a signal handler run: reading the context and expanding words never wait. */
+async function checkpoint(signal: AbortSignal): Promise<void> {
+  await setImmediate();
+  signal.throwIfAborted();
+}
+
 /** Names the instruction in the errors of `work`. */
 async function located<T>(instruction: Instruction, { signal }: StagesOptions, work: () => Promise<T> | T): Promise<T> {
   try {
-    signal.throwIfAborted();
+    await checkpoint(signal);
     return await work();
   } catch (error) {
     const isExpected = error instanceof OperatingError || (error instanceof Error && 'syscall' in error);

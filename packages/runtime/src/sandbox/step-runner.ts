@@ -4,7 +4,7 @@
  */
 import { chmodSync, closeSync, openSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
 import { type ResolverSettings, allEnded, assert, markHandled } from '@flotilla/base';
 import { type StdioOptions, spawn } from '@flotilla/base/child-process';
 import type { ContainerConfig, Mount, PodSandboxConfig } from '@flotilla/cri';
@@ -29,6 +29,7 @@ export interface StepRunnerOptions extends Pick<PodLink, 'address' | 'router'> {
 }
 
 const hostname = 'build';
+const lineMaxLength = 16 << 10;
 /** Names of the network namespaces. */
 const networks = { online: 'online', offline: 'offline' };
 
@@ -145,9 +146,24 @@ async function runToEnd({ file, args, launch }: Program, pipes: PipePool, log: R
     },
     { pipes, hasStdin: false },
   ).finally(() => closeSync(discard));
-  for (const input of [stdout, stderr]) createInterface({ input }).on('line', log);
+  for (const input of [stdout, stderr]) logLines(input, log);
   await allEnded([programStarted(child.stdio[3]), exited, drained]);
   return exited;
+}
+
+/** Unlike `readline`, it splits a line that does not end. */
+function logLines(input: Readable, log: RunStep['log']): void {
+  let rest = '';
+  input.setEncoding('utf8');
+  input.on('data', (text: string) => {
+    const lines = (rest + text).split(/\r\n|\n|\r(?!$)/);
+    rest = lines.pop() ?? '';
+    for (const line of lines) log(line);
+    if (rest.length <= lineMaxLength) return;
+    log(rest);
+    rest = '';
+  });
+  input.on('end', () => void (rest !== '' && log(rest)));
 }
 
 function writeHosts(directory: string, address: string): Mount {

@@ -44,6 +44,7 @@ export interface Dockerfile {
   /** The ARG instructions before the first FROM. */
   readonly globals: readonly Instruction[];
   readonly stages: readonly StageSource[];
+  readonly warnings: readonly string[];
 }
 
 /** Keyword → its flags. */
@@ -67,7 +68,9 @@ export function failureAt(location: string, message: string, cause?: unknown): O
 export function parseDockerfile(text: string, name: string): Dockerfile {
   const globals: Instruction[] = [];
   const stages: (StageSource & { readonly instructions: Instruction[] })[] = [];
-  for (const instruction of parseInstructions(text, (line) => `${name}:${line}`)) {
+  const locate = (line: number): string => `${name}:${line}`;
+  const { escape, warnings } = parseDirectives(text, locate);
+  for (const instruction of parseInstructions(text, { locate, escape })) {
     const { keyword, location } = instruction;
     const stage = stages.at(-1);
     if (keyword === 'FROM') stages.push({ ...parseFrom(instruction, stages), instructions: [] });
@@ -76,7 +79,7 @@ export function parseDockerfile(text: string, name: string): Dockerfile {
     else throw failureAt(location, `${keyword} comes before the first FROM`);
   }
   if (stages.length === 0) throw failureAt(name, 'there is no FROM instruction');
-  return { globals, stages };
+  return { globals, stages, warnings };
 }
 
 function parseFrom(from: Instruction, earlier: readonly StageSource[]): Omit<StageSource, 'instructions'> {
@@ -88,10 +91,18 @@ function parseFrom(from: Instruction, earlier: readonly StageSource[]): Omit<Sta
   return { from, base, name };
 }
 
+type Locate = (line: number) => string;
+
+const linesOf = (text: string): readonly string[] => text.replace(/^\uFEFF/, '').split(/\r?\n/);
+
 /** @throws OperatingError `BUILD_FAILED` */
-export function* parseInstructions(text: string, locate: (line: number) => string): Generator<Instruction> {
-  const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/);
-  const escape = parseDirectives(lines, locate);
+export function* parseInstructions(
+  text: string,
+  { locate, escape }: { readonly locate: Locate; readonly escape: string },
+): Generator<Instruction> {
+  const lines = linesOf(text);
+  const binary = lines.findIndex((line) => line.includes('\0'));
+  if (binary !== -1) throw failureAt(locate(binary + 1), 'there is a NUL character; a Dockerfile must be UTF-8 text');
   for (let at = 0; at < lines.length;) {
     const location = locate(at + 1);
     let source = '';
@@ -116,22 +127,22 @@ export function* parseInstructions(text: string, locate: (line: number) => strin
   }
 }
 
-/** Returns the escape character. */
-function parseDirectives(lines: readonly string[], locate: (line: number) => string): string {
+function parseDirectives(text: string, locate: Locate): { readonly escape: string; readonly warnings: string[] } {
   let escape = '\\';
-  for (const [index, line] of lines.entries()) {
+  const warnings = [];
+  for (const [index, line] of linesOf(text).entries()) {
     const [, name = '', value] = /^#\s*(syntax|escape|check)\s*=\s*(\S.*)$/i.exec(line.trim()) ?? [];
     if (value === undefined) break;
     const isSupported = {
       syntax: /^(?:docker\.io\/)?docker\/dockerfile(?:-upstream)?(?:[:@]|$)/.test(value),
       escape: value === '\\' || value === '`',
-      // There are no lint rules, so none can fail the build.
-      check: !/error\s*=\s*true/i.test(value),
+      check: true,
     }[name.toLowerCase()];
     if (isSupported !== true) throw failureAt(locate(index + 1), `the directive ${name}=${value} is not supported`);
     if (name.toLowerCase() === 'escape') escape = value;
+    if (/error\s*=\s*true/i.test(value)) warnings.push(`${locate(index + 1)}: there are no checks that could fail`);
   }
-  return escape;
+  return { escape, warnings };
 }
 
 type Line = Omit<Instruction, 'heredocs'>;

@@ -1,10 +1,19 @@
 /** Quotes, escapes and variables in the words of a Dockerfile, which are a subset of a shell's. */
+import { setFlagsFromString } from 'node:v8';
 import { OperatingError } from '@flotilla/base';
 
 /** The failure of an instruction. The builder adds its location. */
 export function invalid(message: string, cause?: unknown): OperatingError {
   return new OperatingError('INSTRUCTION_FAILED', message, { cause });
 }
+
+/** With backtracking, `*a*a*a*a*a*a*b` takes hours, in which not even Ctrl-C is handled. V8 can fall back to linear time. */
+export function wildcardRegExp(source: string, flags = ''): RegExp {
+  if (!hasLinearFallback) setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks');
+  hasLinearFallback = true;
+  return new RegExp(source, `s${flags}`);
+}
+let hasLinearFallback = false;
 
 /** Splits at whitespace outside quotes. Quotes and escapes stay in the words. */
 export function splitWords(text: string, escape: string): readonly string[] {
@@ -32,12 +41,22 @@ export interface Expansion {
   readonly isHeredoc?: boolean;
 }
 
+/** As much as Linux allows one variable. `ENV A=$A$A` doubles with each line. */
+const growthMaxLength = 128 << 10;
+const maxNesting = 100;
+
 /** Removes quotes and escapes, and substitutes variables. @throws OperatingError `INSTRUCTION_FAILED` */
 export function expandWord(text: string, { variables, escape, isHeredoc = false }: Expansion): string {
-  let at = 0;
+  let [at, nesting, growth] = [0, 0, 0];
+
+  const counted = (value: string): string => {
+    if ((growth += value.length) > growthMaxLength) throw invalid('the variables expand to more than 128 KiB');
+    return value;
+  };
 
   /** Reads up to one of the characters `ends`, which is not consumed. */
   const read = (ends: string, isQuoted: boolean): string => {
+    if ((nesting += 1) > maxNesting) throw invalid('the variables are nested too deeply');
     let result = '';
     while (at < text.length && !ends.includes(text.charAt(at))) {
       const char = text.charAt(at++);
@@ -48,6 +67,7 @@ export function expandWord(text: string, { variables, escape, isHeredoc = false 
       else if (!isQuoted && char === "'") result += closed(take(/[^']*/y), "'");
       else result += char;
     }
+    nesting -= 1;
     return result;
   };
 
@@ -67,12 +87,12 @@ export function expandWord(text: string, { variables, escape, isHeredoc = false 
     const isBraced = take(/\{/y) !== '';
     const name = take(/\d+|\w+/y);
     const value = variables.get(name);
-    if (!isBraced) return name === '' ? '$' : (value ?? '');
+    if (!isBraced) return name === '' ? '$' : counted(value ?? '');
     const operator = take(/:?[-+?]|##?|%%?|\/\/?/y);
     const operand = read(operator.startsWith('/') ? '/}' : '}', false);
     const replacement = take(/\//y) === '' ? '' : read('}', false);
     if (name === '' || (operator === '' && operand !== '')) throw invalid(`bad substitution in ${text}`);
-    return closed(substitute({ name, value, operator, operand, replacement }), '}');
+    return closed(counted(substitute({ name, value, operator, operand, replacer: () => counted(replacement) })), '}');
   };
 
   return read('', isHeredoc);
@@ -83,10 +103,10 @@ interface Substitution {
   readonly value: string | undefined;
   readonly operator: string;
   readonly operand: string;
-  readonly replacement: string;
+  readonly replacer: () => string;
 }
 
-function substitute({ name, value: given, operator, operand, replacement }: Substitution): string {
+function substitute({ name, value: given, operator, operand, replacer }: Substitution): string {
   const value = given ?? '';
   const isSet = operator.startsWith(':') ? value !== '' : given !== undefined;
   const pattern = (any: string): string =>
@@ -101,13 +121,13 @@ function substitute({ name, value: given, operator, operand, replacement }: Subs
       throw invalid(`${name}: ${operand || 'is not set'}`);
     case '#':
     case '##':
-      return value.replace(new RegExp(`^${pattern(operator === '#' ? '.*?' : '.*')}`, 's'), '');
+      return value.replace(wildcardRegExp(`^${pattern(operator === '#' ? '.*?' : '.*')}`), '');
     case '%':
     case '%%':
-      return value.replace(new RegExp(`^(${operator === '%' ? '.*' : '.*?'})${pattern('.*')}$`, 's'), '$1');
+      return value.replace(wildcardRegExp(`^(${operator === '%' ? '.*' : '.*?'})${pattern('.*')}$`), '$1');
     case '/':
     case '//':
-      return value.replace(new RegExp(pattern('.*'), operator === '/' ? 's' : 'gs'), () => replacement);
+      return value.replace(wildcardRegExp(pattern('.*'), operator === '/' ? '' : 'g'), replacer);
     default:
       return value;
   }

@@ -27,7 +27,7 @@ export interface ListedEntry extends Omit<FileNode, 'content' | 'children'> {
 }
 
 /** Offset and end of `devmajor` and `devminor` in a header. */
-const deviceField = [329, 345] as const;
+export const deviceField = [329, 345] as const;
 
 async function* entriesOf(archive: string): AsyncGenerator<TarEntry> {
   const chunks = readArchive(archive)[Symbol.asyncIterator]();

@@ -8,7 +8,8 @@ import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
 import { opaqueMarker, partsOf, whiteout } from '../../layers/entries.ts';
 import { type TarHeader, blockBytes, formatHeader, newHeader, padding, readTar, tarTypes } from '../../layers/tar.ts';
 import { invalid } from '../dockerfile/words.ts';
-import { type FileNode, nodeAt } from './tree.ts';
+import { deviceField } from './archives.ts';
+import { type FileNode, checkName, nodeAt } from './tree.ts';
 
 export interface ChangeOptions {
   /** The files under the upper directory. */
@@ -59,6 +60,7 @@ async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeO
   for await (const entry of readTar(chunks)) {
     const header = translateHeader(entry, options);
     const { path, type, link, block } = header;
+    checkName(path);
     const old = nodeAt(lower, path);
     if (path === '' || mountPoints.includes(path)) {
       for await (const _ of entry.content);
@@ -71,7 +73,7 @@ async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeO
     }
     isEmpty = false;
     yield* heldBack.splice(0).map(formatHeader);
-    const isDeviceZero = type === tarTypes.character && /^[0\0]*$/.test(block.toString('latin1', 329, 345));
+    const isDeviceZero = type === tarTypes.character && /^[0\0]*$/.test(block.toString('latin1', ...deviceField));
     if (isDeviceZero || (type === tarTypes.hardLink && whiteouts.has(link))) {
       whiteouts.add(path);
       yield marker(posix.dirname(path), whiteout + posix.basename(path));

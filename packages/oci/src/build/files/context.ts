@@ -11,6 +11,7 @@ import {
   readdirSync,
   readlinkSync,
   realpathSync,
+  statSync,
 } from 'node:fs';
 import { posix, resolve } from 'node:path';
 import { isBelow } from '@flotilla/linux';
@@ -86,12 +87,15 @@ export function fileContent(path: Buffer, size: number): Content {
 
 /**
  * Reads a Dockerfile or an ignore file. Undefined if there is none.
- * @throws OperatingError `BUILD_FAILED` if a symlink of the context leads out of it
+ * @throws OperatingError `BUILD_FAILED` if it lies in the context, but is a special file or a symlink that leads out
  */
 export function readBuildFile(path: string, context: string): string | undefined {
   if (!existsSync(path)) return undefined;
-  if (isBelow(resolve(path), resolve(context)) && !isBelow(realpathSync(path), realpathSync(context)))
-    throw failureAt(path, 'a symlink leads out of the build context; name the file itself with --file');
+  if (isBelow(resolve(path), resolve(context))) {
+    if (!isBelow(realpathSync(path), realpathSync(context)))
+      throw failureAt(path, 'a symlink leads out of the build context; name the file itself with --file');
+    if (!statSync(path).isFile()) throw failureAt(path, 'it is not a regular file');
+  }
   return readFileSync(path, 'utf8').replace(/^\uFEFF/, '');
 }
 

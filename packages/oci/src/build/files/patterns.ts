@@ -1,7 +1,7 @@
 /** Wildcards in the sources of COPY and in `.dockerignore`: those of Go's `filepath.Match`, and `**` for any directories. */
 import { posix } from 'node:path';
 import { partsOf } from '../../layers/entries.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { invalid, wildcardRegExp } from '../dockerfile/words.ts';
 import { type FileNode, fromLatin1, resolve, toLatin1, walk } from './tree.ts';
 
 const wildcards: Readonly<Record<string, string>> = { '**/': '(?:.*/)?', '**': '.*', '*': '[^/]*', '?': '[^/]' };
@@ -13,7 +13,7 @@ function compile(pattern: string): RegExp {
     return wildcards[token] ?? token.slice(-1).replace(/[$()*+.?[\\\]^{|}]/, '\\$&');
   });
   try {
-    return new RegExp(`^${source}(?:/|$)`, 's');
+    return wildcardRegExp(`^${source}(?:/|$)`);
   } catch (error) {
     throw invalid(`invalid pattern ${pattern}`, error);
   }
@@ -23,22 +23,24 @@ export function hasWildcards(pattern: string): boolean {
   return /[*?[]/.test(pattern);
 }
 
-/** The paths that exist and match, sorted. They may lead through symlinks. */
+/** The paths that exist and match, sorted. As in BuildKit, they lead through symlinks only before the first wildcard. */
 export function glob(root: FileNode, pattern: string): readonly string[] {
-  let paths = [''];
-  for (const part of partsOf(posix.join('/', pattern))) {
-    const matcher = hasWildcards(part) ? compile(part) : undefined;
-    paths = paths.flatMap((path) => {
-      const { node } = resolve(root, path);
-      if (!node?.children) return [];
-      if (part === '**') return [path, ...[...walk(node)].map(([below]) => posix.join(path, below))];
-      const names = matcher
-        ? [...node.children().keys()].filter((name) => matcher.test(fromLatin1(name)))
-        : [toLatin1(part)];
-      return names.map((name) => posix.join(path, name));
-    });
+  const parts = partsOf(posix.join('/', pattern));
+  const first = parts.findIndex(hasWildcards);
+  const start = toLatin1(parts.splice(0, first === -1 ? parts.length : first).join('/'));
+  let found = new Map([[start, resolve(root, start).node]]);
+  for (const part of parts) {
+    const matcher = compile(part);
+    const matches = (directory: FileNode) =>
+      part === '**'
+        ? [['', directory] as const, ...walk(directory)]
+        : [...(directory.children?.() ?? [])].filter(([name]) => matcher.test(fromLatin1(name)));
+    const before = found;
+    found = new Map();
+    for (const [path, node] of before)
+      for (const [name, match] of node?.children ? matches(node) : []) found.set(posix.join(path, name), match);
   }
-  return [...new Set(paths)].filter((path) => resolve(root, path).node).sort();
+  return [...found.keys()].filter((path) => resolve(root, path).node).sort();
 }
 
 export interface IgnoreRules {
@@ -56,12 +58,18 @@ export function parseIgnoreRules(lines: readonly string[]): IgnoreRules {
       const parts = partsOf(posix.normalize(line.trim().replace(/^!\s*/, '')));
       return { isException, parts, matcher: compile(parts.join('/')) };
     });
+  const deciding = (path: string): number => rules.findLastIndex(({ matcher }) => matcher.test(fromLatin1(path)));
   return {
-    ignores: (path) => rules.findLast(({ matcher }) => matcher.test(fromLatin1(path)))?.isException === false,
+    ignores: (path) => rules[deciding(path)]?.isException === false,
     mayKeepBelow: (directory) =>
-      rules.some(
-        ({ isException, parts }) =>
-          isException && compile(parts.slice(0, partsOf(directory).length).join('/')).test(fromLatin1(directory)),
-      ),
+      rules
+        .slice(deciding(directory) + 1)
+        .some(({ isException, parts }) => isException && leadsBelow(parts, directory)),
   };
+}
+
+function leadsBelow(pattern: readonly string[], directory: string): boolean {
+  const leading = pattern.slice(0, partsOf(directory).length).join('/');
+  // What follows a `**` may match at any depth.
+  return compile(leading.replace(/(?<=\*\*).+/s, '')).test(fromLatin1(directory));
 }

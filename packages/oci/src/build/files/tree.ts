@@ -5,7 +5,7 @@
  * Names and paths are latin1 strings, as in `layers/tar.ts`. Resolved paths have no leading or trailing slash.
  */
 import { posix } from 'node:path';
-import { maxSymlinks, partsOf } from '../../layers/entries.ts';
+import { maxSymlinks, partsOf, whiteout } from '../../layers/entries.ts';
 import { type FileMetadata, tarTypes } from '../../layers/tar.ts';
 import { invalid } from '../dockerfile/words.ts';
 
@@ -37,6 +37,12 @@ export const fromLatin1 = (name: string): string => Buffer.from(name, 'latin1').
 export function newDirectory(metadata: Partial<FileMetadata> = {}): FileNode {
   const children = new Map<string, FileNode>();
   return { mode: 0o755, uid: 0, gid: 0, mtime: 0, ...metadata, type: tarTypes.directory, children: () => children };
+}
+
+/** @throws OperatingError `INSTRUCTION_FAILED` for a name that would delete other files when its layer is unpacked */
+export function checkName(path: string): void {
+  if (posix.basename(path).startsWith(whiteout))
+    throw invalid(`/${fromLatin1(path)}: in an image, a name cannot begin with ${whiteout}`);
 }
 
 export interface Resolved {

@@ -26,7 +26,9 @@ export const configInstructions: Readonly<Record<string, (scope: Scope) => RunCo
     ...(!stage.hasOwnCommand && { Cmd: undefined }),
   }),
   ENV(scope) {
-    const variables = new Map([...environmentOf(scope.stage.config), ...pairsOf(scope)]);
+    const [{ stage }, assigned] = [scope, new Map(pairsOf(scope))];
+    stage.args = new Map([...stage.args].filter(([name]) => !assigned.has(name)));
+    const variables = new Map([...environmentOf(stage.config), ...assigned]);
     return { Env: [...variables].map(([name, value]) => `${name}=${value}`) };
   },
   EXPOSE({ stage, instruction, expand }) {
@@ -87,7 +89,7 @@ export function declaredArgs(instruction: Instruction, expand: Scope['expand']) 
 
 /** Parses the instruction that follows ONBUILD. */
 export function parseTrigger(text: string, location: string): readonly Instruction[] {
-  const instructions = [...parseInstructions(text, () => location)];
+  const instructions = [...parseInstructions(text, { locate: () => location, escape: '\\' })];
   const forbidden = instructions.find(({ keyword }) => ['FROM', 'MAINTAINER', 'ONBUILD'].includes(keyword));
   if (forbidden) throw invalid(`${forbidden.keyword} is not allowed as an ONBUILD trigger`);
   return instructions;
@@ -104,8 +106,9 @@ function pairsOf({ instruction, expand }: Scope): readonly (readonly [string, st
   });
 }
 
+/** As in Docker, a host's address and port may come first, and mean nothing. */
 function parsePorts(text: string): readonly string[] {
-  const [, first, last = first, protocol = 'tcp'] = /^(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i.exec(text) ?? [];
+  const [, first, last = first, protocol = 'tcp'] = /^(?:.*:)?(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i.exec(text) ?? [];
   if (!(Number(first) <= Number(last) && Number(last) < 65_536)) throw invalid(`invalid port: ${text}`);
   const length = Number(last) - Number(first) + 1;
   return Array.from({ length }, (_, offset) => `${Number(first) + offset}/${protocol.toLowerCase()}`);

@@ -2,7 +2,7 @@
 import { posix } from 'node:path';
 import { resolveUser } from '../../format/image-user.ts';
 import { digestOf } from '../../format/manifest.ts';
-import { partsOf, whiteout } from '../../layers/entries.ts';
+import { partsOf } from '../../layers/entries.ts';
 import { tarTypes } from '../../layers/tar.ts';
 import type { Heredoc } from '../dockerfile/parser.ts';
 import { expandWord, invalid } from '../dockerfile/words.ts';
@@ -10,6 +10,7 @@ import { writeEntries } from '../files/archives.ts';
 import { glob, hasWildcards, parseIgnoreRules } from '../files/patterns.ts';
 import {
   type FileNode,
+  checkName,
   fromLatin1,
   identityOf,
   newDirectory,
@@ -22,7 +23,7 @@ import {
 import { accountsOf, filesOf, variablesOf } from '../stage/stage.ts';
 import { downloadFile, openArchive } from './add.ts';
 import { wordsOf } from './config.ts';
-import { type LayerStep, type Scope, parseBoolean, parseMode } from './scope.ts';
+import { type LayerStep, type Scope, parseBoolean, parseModeChange } from './scope.ts';
 
 interface Source {
   /** Its path below a destination that is a directory. Empty for the content of a directory. */
@@ -41,23 +42,27 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
     throw invalid(`${instruction.keyword} needs a source and a destination`);
   const written = expand(words.at(-1) ?? '');
   const destination = posix.resolve('/', stage.config.WorkingDir ?? '', written);
-  const [chown, mode] = [flags('chown')[0], flags('chmod').map((value) => parseMode('--chmod', value))[0]];
+  const [[chown], [modeOf]] = [flags('chown'), flags('chmod').map(parseModeChange)];
   // `--link` only lets BuildKit reuse more of its cache.
   booleanFlag(scope, 'link');
+  const { ignores } = parseIgnoreRules(flags('exclude'));
   const heredocs = [...instruction.heredocs];
   const sources: Source[] = [];
   for (const word of words.slice(0, -1)) {
     const heredoc = word === '<<' ? heredocs.shift() : undefined;
-    sources.push(...(heredoc ? [heredocSource(heredoc, scope)] : await findSources(expand(word), scope)));
+    const found = heredoc ? [heredocSource(heredoc, scope)] : await findSources(expand(word), scope);
+    for (const source of found) if (source.node.children || !ignores(source.name)) sources.push(source);
   }
   const isDirectory = /(?:^|\/)\.{0,2}$/.test(written) || booleanFlag(scope, 'parents') === true;
-  const { ignores } = parseIgnoreRules(flags('exclude'));
+  const unlessSecret = secretGuard(scope);
 
   function* inputs(): Generator<unknown> {
-    yield ['COPY', destination, isDirectory, chown, mode, flags('exclude')];
+    // The ids of the secrets count, so that an archive is searched for them.
+    const secretIds = sources.some(({ unpacks }) => unpacks) ? [...scope.build.secrets.keys()] : [];
+    yield ['COPY', destination, isDirectory, chown, flags('chmod'), flags('exclude'), secretIds];
     for (const { name, node, unpacks } of sources) {
-      yield [name, unpacks, identityOf(node)];
-      for (const [path, below] of walk(node, ignores)) yield [path, identityOf(below)];
+      yield [name, unpacks, identityOf(unlessSecret(name, node))];
+      for (const [path, below] of walk(node, ignores)) yield [path, identityOf(unlessSecret(path, below))];
     }
   }
 
@@ -70,20 +75,19 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
     const adapt = (node: FileNode): FileNode => ({
       ...node,
       ...(chown !== undefined && layer.owner),
-      ...(mode !== undefined && node.link === undefined && { mode }),
+      ...(modeOf && node.link === undefined && { mode: modeOf(node) }),
     });
     for (const { name, node, unpacks } of sources) {
-      if (!node.children && ignores(name)) continue;
       const archive = unpacks && node.content ? await openArchive(node.content, scope.build) : undefined;
       if (!archive && !node.children) {
         layer.place(isInto ? posix.join(target, name) : target, adapt(node));
         continue;
       }
       const directory = archive ? target : posix.join(target, name);
-      if (archive || name === '') layer.makeDirectory(directory);
+      if (archive || name === '') layer.makeDirectory(directory, adapt);
       else layer.place(directory, adapt(node));
       for (const [path, below] of walk(archive ?? node, ignores))
-        layer.place(posix.join(directory, path), adapt(below));
+        layer.place(posix.join(directory, path), adapt(unlessSecret(path, below)));
     }
     yield* layer.write();
   }
@@ -105,6 +109,16 @@ export function planWorkdir(scope: Scope): LayerStep {
       layer.makeDirectory(toLatin1(path));
       yield* layer.write();
     },
+  };
+}
+
+/** Returns a function that passes on every file but one with the content of a secret. */
+function secretGuard({ build }: Scope): (path: string, node: FileNode) => FileNode {
+  const ids = new Map([...build.secrets].map(([id, bytes]) => [digestOf(bytes), id]));
+  return (path, node) => {
+    const id = node.content?.size ? ids.get(node.content.digest()) : undefined;
+    if (id === undefined) return node;
+    throw invalid(`${fromLatin1(path)} would bring the secret "${id}" into a layer: add its file to .dockerignore`);
   };
 }
 
@@ -160,27 +174,26 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
   const root = await filesOf(stage, build.cache);
   const owner = await ownerOf(chown ?? '', root);
   const mtime = Math.floor(build.clock.wallMs() / 1000);
-  const secrets = new Map([...build.secrets].map(([id, bytes]) => [digestOf(bytes), id]));
   const entries = new Map<string, FileNode>();
 
   const add = (path: string, node: FileNode): void => {
-    if (posix.basename(path).startsWith(whiteout))
-      throw invalid(`/${fromLatin1(path)}: in an image, a name cannot begin with ${whiteout}`);
-    const secret = node.content?.size ? secrets.get(node.content.digest()) : undefined;
-    if (secret !== undefined)
-      throw invalid(`/${fromLatin1(path)} would hold the secret "${secret}": add its file to .dockerignore`);
+    checkName(path);
     put(root, path, node);
     entries.set(path, node);
   };
 
-  /** Returns the resolved path. The directories on the way are entries too, as in Docker's layers. */
-  const makeDirectory = (given: string): string => {
+  /**
+   * Returns the resolved path. The directories on the way are entries too, as in Docker's layers.
+   * @param adapt changes the last one, if it is new
+   */
+  const makeDirectory = (given: string, adapt = (node: FileNode) => node): string => {
     const { path: resolved } = resolve(root, given);
     if (entries.get(resolved)?.children) return resolved;
     let path = '';
     for (const name of partsOf(resolved)) {
       path = posix.join(path, name);
-      const node = nodeAt(root, path) ?? newDirectory({ ...owner, mtime });
+      const fresh = newDirectory({ ...owner, mtime });
+      const node = nodeAt(root, path) ?? (path === resolved ? adapt(fresh) : fresh);
       if (!node.children) throw invalid(`/${fromLatin1(path)} is not a directory`);
       add(path, node);
     }

@@ -53,8 +53,28 @@ export function parseBoolean(name: string, text: string): boolean {
 }
 
 export function parseMode(name: string, text: string): number {
-  if (!/^0?[0-7]{1,4}$/.test(text)) throw invalid(`${name} must be an octal mode such as 755, not "${text}"`);
+  if (!/^0?[0-7]{1,4}$/.test(text)) throw invalid(`${name} must be a mode such as 755, not "${text}"`);
   return Number.parseInt(text, 8);
+}
+
+const symbolicModes = /^[ugoa]*[-+=][rwxXst]*(?:,[ugoa]*[-+=][rwxXst]*)*$/;
+const modeBits = { u: 0o4700, g: 0o2070, o: 0o1007, a: 0o7777, r: 0o444, w: 0o222, x: 0o111, s: 0o6000, t: 0o1000 };
+
+/** An octal mode, or a symbolic one as in chmod(1). Returns a function that gives a file's new mode. */
+export function parseModeChange(text: string): (node: FileNode) => number {
+  if (!symbolicModes.test(text)) {
+    const mode = parseMode('--chmod', text);
+    return () => mode;
+  }
+  const bitsOf = (letters: string): number =>
+    Object.entries(modeBits).reduce((all, [letter, bits]) => (letters.includes(letter) ? all | bits : all), 0);
+  return ({ mode: old, children }) =>
+    text.split(',').reduce((mode, clause) => {
+      const [who, operator, what = ''] = clause.split(/([-+=])/);
+      const mask = bitsOf(who || 'a');
+      const bits = mask & bitsOf(children || old & modeBits.x ? what.replace('X', 'x') : what);
+      return operator === '-' ? mode & ~bits : (operator === '=' ? mode & ~mask : mode) | bits;
+    }, old);
 }
 
 export function parseCount(name: string, text: string): number {

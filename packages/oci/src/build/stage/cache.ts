@@ -46,7 +46,7 @@ export interface BuildCache {
 }
 
 /** Part of every key. Raise it when the same inputs give another layer or listing. */
-const formatVersion = 1;
+const formatVersion = 2;
 
 export function keyOf(inputs: Iterable<unknown>): string {
   const hash = createHash('sha256').update(String(formatVersion));

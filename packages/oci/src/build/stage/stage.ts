@@ -99,9 +99,9 @@ export function splitAssignment(text: string): readonly [name: string, value: st
   return equals === -1 ? [text, undefined] : [text.slice(0, equals), text.slice(equals + 1)];
 }
 
-/** ENV overrides ARG. */
+/** As in BuildKit, the later of an ENV and an ARG wins: ENV removes the argument. */
 export function variablesOf({ args, config }: Stage): Map<string, string> {
-  return new Map([...args, ...environmentOf(config)]);
+  return new Map([...environmentOf(config), ...args]);
 }
 
 export async function filesOf({ files, layers }: Stage, cache: BuildCache): Promise<FileNode> {
