@@ -15,6 +15,13 @@ function translated(t: Test, text: string, { files = {}, sharesFiles = true } = 
 
 const web = (keys: string): string => `services: {web: {image: i, ${keys}}}`;
 
+await t.test('sync+restart warns of a path that no build can bring', async (t) => {
+  const rule = (path: string): string => `{path: ${path}, action: sync+restart, target: /x}`;
+  const { warnings } = translated(t, web(`build: app, develop: {watch: [${rule('app/a')}, ${rule('proxy.conf')}]}`));
+  t.match(warnings, [/proxy.conf is not in the build context/]);
+  t.equal(warnings.length, 1);
+});
+
 await t.test('a service has its names, dependencies and settings', async (t) => {
   const { services, spec, warnings } = translated(
     t,

@@ -83,7 +83,7 @@ const serviceKeys: Choices = {
   },
   develop: {
     watch: [
-      '[{path: sub, action: sync, target: /a, ignore: x, initial_sync: true}]',
+      '[{path: sub, action: sync, target: /a, ignore: [x], initial_sync: true}]',
       '[{path: ., action: sync+exec, target: /a, include: [y], exec: {command: a b}}]',
     ],
   },

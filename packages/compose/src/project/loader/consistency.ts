@@ -44,9 +44,10 @@ function* referenceProblems(project: Project, name: string, service: Service): G
     const reason = disabled ? `is disabled: enable its profile ${disabled.profiles?.join(' or ')}` : 'is not defined';
     yield [['depends_on', other], `service "${other}" ${reason}`];
   }
+  if (!service.container_name) return;
   const [namesake] =
     Object.entries(project.services).find(
-      ([other, one]) => other !== name && one.container_name && one.container_name === service.container_name,
+      ([other, one]) => other !== name && one.container_name === service.container_name,
     ) ?? [];
   if (namesake !== undefined) yield [['container_name'], `is also used by service "${namesake}"`];
 }

@@ -4,7 +4,18 @@
  */
 import { OperatingError } from '@flotilla/base';
 import { type Path, pathText } from '@flotilla/base/schema';
-import { type Alias, LineCounter, type YAMLMap, isAlias, isMap, isScalar, isSeq, parseAllDocuments } from 'yaml';
+import {
+  type Alias,
+  type Document as YamlDocument,
+  LineCounter,
+  type YAMLMap,
+  isAlias,
+  isMap,
+  isScalar,
+  isSeq,
+  parseAllDocuments,
+  visit,
+} from 'yaml';
 
 export interface Position {
   readonly file: string;
@@ -46,79 +57,110 @@ export function nearest(node: Node, [key, ...rest]: Path): Node {
   return child ? nearest(child, rest) : node;
 }
 
+/** Counts work, in values. @throws OperatingError `COMPOSE_INVALID` when a project has needed too much */
+export type Spend = (position: Position, values: number) => void;
+
+/** `include`, `extends`, aliases and ranges all multiply what is written. */
+export function newBudget(): Spend {
+  let left = 1_000_000;
+  return (position, values) => {
+    if ((left -= values) < 0) throw invalid(position, 'the project expands without bound');
+  };
+}
+
 /** Aliases can make a small file expand exponentially, or forever. */
 const maxNodes = 200_000;
-const maxDepth = 100;
+export const maxDepth = 100;
 
 /** @throws OperatingError `COMPOSE_INVALID` */
 export function parseDocuments(text: string, file: string): readonly Document[] {
   const lineCounter = new LineCounter();
   const at = (offset: number, path: Path): Position => ({ file, line: lineCounter.linePos(offset).line, path });
-  return parseAllDocuments(text, { schema: 'failsafe', lineCounter, prettyErrors: false }).map((document) => {
-    const [error] = document.errors;
-    if (error) throw invalid(at(error.pos[0], []), error.message);
-    const resets: Path[] = [];
-    const anchored = new Map<Alias, unknown>();
-    let nodeCount = 0;
+  // The library's own search for duplicate keys and for anchors takes quadratic time.
+  return parseAllDocuments(text, { schema: 'failsafe', lineCounter, prettyErrors: false, uniqueKeys: false }).map(
+    (document) => {
+      const [error] = document.errors;
+      if (error) throw invalid(at(error.pos[0], []), error.message);
+      const resets: Path[] = [];
+      const anchored = anchoredValues(document);
+      let nodeCount = 0;
 
-    function resolved(yaml: unknown, position: Position): unknown {
-      if (++nodeCount > maxNodes || position.path.length > maxDepth)
-        throw invalid({ ...position, path: position.path.slice(0, 3) }, 'aliases expand without bound');
-      if (!isAlias(yaml)) return yaml;
-      if (!anchored.has(yaml)) anchored.set(yaml, yaml.resolve(document));
-      if (!anchored.get(yaml)) throw invalid(position, `unknown anchor "${yaml.source}"`);
-      return anchored.get(yaml);
-    }
-
-    /** A mapping's own keys win over those of `<<`, among which the first wins. */
-    function pairsOf(map: YAMLMap, position: Position, depth: number): Map<string, { value: unknown; offset: number }> {
-      if (depth > maxDepth) throw invalid(position, 'aliases expand without bound');
-      const pairs = new Map<string, { value: unknown; offset: number }>();
-      for (const pair of map.items) {
-        const key = resolved(pair.key, position);
-        if (!isScalar(key)) throw invalid(position, 'keys must be strings');
-        if (key.value !== '<<') {
-          pairs.set(String(key.value), { value: pair.value, offset: key.range?.[0] ?? 0 });
-          continue;
-        }
-        const value = resolved(pair.value, position);
-        for (const item of isSeq(value) ? value.items : [value]) {
-          const merged = resolved(item, position);
-          if (!isMap(merged)) throw invalid(position, '<< takes a mapping or a list of mappings');
-          for (const [name, one] of pairsOf(merged, position, depth + 1)) if (!pairs.has(name)) pairs.set(name, one);
-        }
+      function resolved(yaml: unknown, position: Position): unknown {
+        if (++nodeCount > maxNodes || position.path.length > maxDepth)
+          throw invalid({ ...position, path: position.path.slice(0, 3) }, 'aliases expand without bound');
+        if (!isAlias(yaml)) return yaml;
+        if (!anchored.get(yaml)) throw invalid(position, `unknown anchor "${yaml.source}"`);
+        return anchored.get(yaml);
       }
-      return pairs;
-    }
 
-    /** Returns nothing for a value tagged `!reset`. */
-    function convert(source: unknown, position: Position): Node[] {
-      const yaml = resolved(source, position);
-      if (!isMap(yaml) && !isSeq(yaml) && !isScalar(yaml)) return [{ ...position, type: 'null', text: '' }];
-      if (yaml.tag === '!reset' || yaml.tag === '!override') resets.push(position.path);
-      if (yaml.tag === '!reset') return [];
-      if (isScalar(yaml)) {
-        const value = String(yaml.value);
-        const isPlain = yaml.type === 'PLAIN' && yaml.tag !== 'tag:yaml.org,2002:str';
-        return [{ ...position, ...(isPlain ? plainScalar(value) : { type: 'string', text: value }) }];
+      /** A mapping's own keys win over those of `<<`, among which the first wins. */
+      function pairsOf(
+        map: YAMLMap,
+        position: Position,
+        depth: number,
+      ): Map<string, { value: unknown; offset: number }> {
+        if (depth > maxDepth) throw invalid(position, 'aliases expand without bound');
+        const pairs = new Map<string, { value: unknown; offset: number }>();
+        const own = new Set<unknown>();
+        for (const pair of map.items) {
+          const key = resolved(pair.key, position);
+          if (!isScalar(key)) throw invalid(position, 'keys must be strings');
+          const offset = key.range?.[0] ?? 0;
+          if (own.has(key.value)) throw invalid(at(offset, position.path), `keys must be unique: ${String(key.value)}`);
+          own.add(key.value);
+          if (key.value !== '<<') {
+            pairs.set(String(key.value), { value: pair.value, offset });
+            continue;
+          }
+          const value = resolved(pair.value, position);
+          for (const item of isSeq(value) ? value.items : [value]) {
+            const merged = resolved(item, position);
+            if (!isMap(merged)) throw invalid(position, '<< takes a mapping or a list of mappings');
+            for (const [name, one] of pairsOf(merged, position, depth + 1)) if (!pairs.has(name)) pairs.set(name, one);
+          }
+        }
+        return pairs;
       }
-      if (isSeq(yaml)) {
-        const items = yaml.items.flatMap((item, index) =>
-          convert(item, at((item as Alias).range?.[0] ?? 0, [...position.path, index])),
+
+      /** Returns nothing for a value tagged `!reset`. */
+      function convert(source: unknown, position: Position): Node[] {
+        const yaml = resolved(source, position);
+        if (!isMap(yaml) && !isSeq(yaml) && !isScalar(yaml)) return [{ ...position, type: 'null', text: '' }];
+        if (yaml.tag === '!reset' || yaml.tag === '!override') resets.push(position.path);
+        if (yaml.tag === '!reset') return [];
+        if (isScalar(yaml)) {
+          const value = String(yaml.value);
+          const isPlain = yaml.type === 'PLAIN' && yaml.tag !== 'tag:yaml.org,2002:str';
+          return [{ ...position, ...(isPlain ? plainScalar(value) : { type: 'string', text: value }) }];
+        }
+        if (isSeq(yaml)) {
+          const items = yaml.items.flatMap((item, index) =>
+            convert(item, at((item as Alias).range?.[0] ?? 0, [...position.path, index])),
+          );
+          return [{ ...position, type: 'list', items }];
+        }
+        const entries = [...pairsOf(yaml, position, 0)].flatMap(([key, { value, offset }]) =>
+          convert(value, at(offset, [...position.path, key])).map((node) => [key, node] as const),
         );
-        return [{ ...position, type: 'list', items }];
+        return [{ ...position, type: 'mapping', entries: new Map(entries) }];
       }
-      const entries = [...pairsOf(yaml, position, 0)].flatMap(([key, { value, offset }]) =>
-        convert(value, at(offset, [...position.path, key])).map((node) => [key, node] as const),
-      );
-      return [{ ...position, type: 'mapping', entries: new Map(entries) }];
-    }
 
-    const start = at(document.range[0], []);
-    const [root] = convert(document.contents, start);
-    if (root?.type !== 'mapping') throw invalid(start, 'the top level must be a mapping');
-    return { root, resets };
+      const start = at(document.range[0], []);
+      const [root] = convert(document.contents, start);
+      if (root?.type !== 'mapping') throw invalid(start, 'the top level must be a mapping');
+      return { root, resets };
+    },
+  );
+}
+
+/** An alias stands for the last value with its anchor that comes before it. */
+function anchoredValues(document: YamlDocument): ReadonlyMap<Alias, unknown> {
+  const [anchors, values] = [new Map<string, unknown>(), new Map<Alias, unknown>()];
+  visit(document, {
+    Alias: (_, alias) => void values.set(alias, anchors.get(alias.source)),
+    Value: (_, value) => void (value.anchor && anchors.set(value.anchor, value)),
   });
+  return values;
 }
 
 function plainScalar(text: string): Scalar {

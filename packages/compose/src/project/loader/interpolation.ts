@@ -1,5 +1,5 @@
 /** Variable substitution: `$V`, `${V}`, `${V:-default}`, `${V:?error}`, `${V:+replacement}` and their forms without the colon. */
-import { type Node, type Position, invalid } from './document.ts';
+import { type Node, type Position, type Spend, invalid } from './document.ts';
 
 export type Warn = (position: Position, message: string) => void;
 
@@ -9,10 +9,19 @@ export interface Variables {
 }
 
 const maxNesting = 100;
+/** `A=$A$A` doubles with each line of a `.env`. */
+const growthMaxLength = 1 << 20;
+/** A text of this length counts as one more value. */
+const valueLength = 100;
 
 /** Interpolates all values. Keys stay as they are. */
-export function interpolateNode(node: Node, variables: Variables): Node {
-  if (node.type === 'string') return { ...node, text: interpolate(node.text, node, variables) };
+export function interpolateNode(node: Node, variables: Variables & { readonly spend: Spend }): Node {
+  variables.spend(node, 1);
+  if (node.type === 'string') {
+    const text = interpolate(node.text, node, variables);
+    variables.spend(node, Math.max(text.length, node.text.length) / valueLength);
+    return { ...node, text };
+  }
   if (node.type === 'list') return { ...node, items: node.items.map((item) => interpolateNode(item, variables)) };
   if (node.type !== 'mapping') return node;
   const entries = [...node.entries].map(([key, value]) => [key, interpolateNode(value, variables)] as const);
@@ -52,6 +61,7 @@ export function interpolate(template: string, position: Position, variables: Var
       reference.lastIndex = end + 1;
     } else result += match[0] === '$$' ? '$' : substitute(match[0].slice(1));
     done = reference.lastIndex;
+    if (result.length - done > growthMaxLength) throw invalid(position, 'its variables expand to more than 1 MiB');
   }
   return result + template.slice(done);
 }

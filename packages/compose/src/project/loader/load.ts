@@ -5,7 +5,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
 import { checkConsistency } from './consistency.ts';
-import { type Node, type Position, located, nearest } from './document.ts';
+import { type Node, type Position, located, nearest, newBudget } from './document.ts';
 import { type Warn, interpolate } from './interpolation.ts';
 import { type Environment, type Loading, documentCache, loadModel, withEnvFiles } from './model.ts';
 import { normalized, withFilesRead } from './normalize.ts';
@@ -45,7 +45,15 @@ export function loadProject(options: LoadOptions): Project {
   const { files, directory, environment: found } = findFiles(options, warn);
   const documentsOf = documentCache(options.stdin);
   const roots: Node[] = [];
-  const start = { directory, home: options.env['HOME'] ?? homedir(), warn, documentsOf, including: [], roots };
+  const start = {
+    directory,
+    home: options.env['HOME'] ?? homedir(),
+    warn,
+    spend: newBudget(),
+    documentsOf,
+    including: [],
+    roots,
+  };
   const name = projectName(options.name, files, { ...start, environment: found });
   const environment = new Map([...found, ['COMPOSE_PROJECT_NAME', name]]);
   const model = loadModel(files, { ...start, environment });

@@ -2,11 +2,11 @@
  * Merges Compose files into one model. Each document is interpolated and read by itself; then its `include`s go under it, its `extends`
  * are resolved, and the result goes over the documents before it.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, codeOf, isRecord, messageOf } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
-import { type Document, type Node, type Position, invalid, nearest, parseDocuments } from './document.ts';
+import { type Document, type Node, type Position, invalid, maxDepth, nearest, parseDocuments } from './document.ts';
 import { readDotenv } from './dotenv.ts';
 import { type Warn, interpolateNode } from './interpolation.ts';
 import { absolutePath } from './scalars.ts';
@@ -25,10 +25,30 @@ export interface Loading extends Reading {
   readonly roots: Node[];
 }
 
+const fileMaxBytes = 4 << 20;
+const maxServices = 1000;
+/** The cost of loading a document, in values. */
+const documentCost = 200;
+
+/** The file may be a pipe, which has no size. */
+function readLimited(file: string): string {
+  const [descriptor, bytes] = [openSync(file, 'r'), Buffer.allocUnsafe(fileMaxBytes + 1)];
+  try {
+    for (let size = 0; size <= fileMaxBytes;) {
+      const count = readSync(descriptor, bytes.subarray(size));
+      if (count === 0) return bytes.toString('utf8', 0, size);
+      size += count;
+    }
+    throw new Error('it is larger than 4 MiB');
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
 /** @throws OperatingError `COMPOSE_INVALID` */
 export function readText(file: string, from?: Position): string {
   try {
-    return readFileSync(file, 'utf8');
+    return readLimited(file);
   } catch (error) {
     const message = codeOf(error) === 'ENOENT' ? `${file} does not exist` : `can't read ${file}: ${messageOf(error)}`;
     throw from ? invalid(from, message) : new OperatingError('COMPOSE_INVALID', message, { cause: error });
@@ -73,8 +93,9 @@ export function loadModel(files: readonly string[], loading: Loading, from?: Pos
   return withDirectoryDefaults(model, loading);
 }
 
-function interpolated({ root, resets }: Document, { environment, warn }: Loading): Document {
-  return { root: interpolateNode(root, { lookup: (name) => environment.get(name), warn }), resets };
+function interpolated({ root, resets }: Document, { environment, warn, spend }: Loading): Document {
+  spend(root, documentCost);
+  return { root: interpolateNode(root, { lookup: (name) => environment.get(name), warn, spend }), resets };
 }
 
 function readDocument(document: Document, loading: Loading): Model {
@@ -90,6 +111,8 @@ function readDocument(document: Document, loading: Loading): Model {
   }
   loading.roots.push(root);
   const model = merged(composeFile, without(included, resets), own);
+  if (Object.keys(model.services ?? {}).length > maxServices)
+    throw invalid(nearest(root, ['services']), `there are more than ${maxServices} services`);
   const source = { ...document, serviceNamed: (name: string) => model.services?.[name] };
   return { ...model, services: mapValues(model.services, (one, name) => extended({ name, one, source }, loading, [])) };
 }
@@ -110,6 +133,7 @@ function extended(
   const position = nearest(source.root, ['services', name, 'extends']);
   const link = `${name} in ${source.root.file}`;
   if (chain.includes(link)) throw invalid(position, `circular reference: ${[...chain, link].join(' extends ')}`);
+  if (chain.length > maxDepth) throw invalid(position, 'nested too deeply');
   const baseSource = reference.file === undefined ? source : sourceOf(reference.file, position, loading);
   const base = baseSource.serviceNamed(reference.service);
   if (!base) throw invalid(position, `no service "${reference.service}" in ${baseSource.root.file}`);

@@ -244,7 +244,7 @@ export type Port = ValueOf<typeof port>;
 const readPorts = (item: Node, reading: Reading): Port[] =>
   item.type === 'mapping'
     ? [{ mode: 'ingress', protocol: 'tcp', ...port.read(item, reading) }]
-    : parsePorts(text.read(item, reading), item);
+    : parsePorts(text.read(item, reading), item, reading);
 const ports = unique<Port>(
   { ...list(port), read: (node, reading) => itemsOf(node).flatMap((item) => readPorts(item, reading)) },
   (one) => [one.host_ip ?? '0.0.0.0', one.published, one.target, one.protocol].join(' '),

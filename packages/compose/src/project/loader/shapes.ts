@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '@flotilla/base';
-import { type Node, invalid } from './document.ts';
+import { type Node, type Spend, invalid } from './document.ts';
 import type { Warn } from './interpolation.ts';
 
 export interface Reading {
@@ -12,6 +12,7 @@ export interface Reading {
   readonly directory: string;
   readonly home: string;
   readonly warn: Warn;
+  readonly spend: Spend;
 }
 
 export interface Shape<T> {

@@ -6,7 +6,7 @@ import { absolutePath } from './scalars.ts';
 import type { Reading } from './shapes.ts';
 
 /** Parses `[[IP:]HOST:]PORT[/PROTOCOL]`, where HOST and PORT may be ranges. */
-export function parsePorts(spec: string, position: Position) {
+export function parsePorts(spec: string, position: Position, { spend }: Reading) {
   const fail = (problem: string) => invalid(position, `${problem} in "${spec}"; the form is [[IP:]HOST:]PORT[/udp]`);
   function range(text: string): { first: number; length: number } {
     const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
@@ -23,6 +23,7 @@ export function parsePorts(spec: string, position: Position) {
   const targets = range(container);
   const hosts = host === '' ? undefined : range(host);
   if (hosts && targets.length > 1 && hosts.length !== targets.length) throw fail('ranges of different lengths');
+  spend(position, targets.length * 5);
   return Array.from({ length: targets.length }, (_, index) => ({
     mode: 'ingress',
     protocol,

@@ -1,5 +1,6 @@
 /** One service of a project as a StackService. */
 import { isIP } from 'node:net';
+import { relative } from 'node:path';
 import { objectNameOf } from '../../stack-service/names.ts';
 import {
   type NetworkAttachment,
@@ -60,9 +61,11 @@ export function stackServiceOf(name: string, service: Service, context: Context)
   const task = taskOf(subject);
   if (deploy.endpoint_mode && deploy.endpoint_mode !== 'dnsrr')
     subject.warn('deploy.endpoint_mode', "ignored: a service's name resolves to the addresses of its replicas");
-  for (const { action } of service.build ? [] : (service.develop?.watch ?? [])) {
-    if (action === 'rebuild' || action === 'sync+restart')
+  for (const { action, path } of service.develop?.watch ?? []) {
+    if (!service.build && (action === 'rebuild' || action === 'sync+restart'))
       subject.warn('develop.watch', `${action} brings no files into a service without a build`);
+    else if (action === 'sync+restart' && relative(service.build?.context ?? '', path).startsWith('..'))
+      subject.warn('develop.watch', `${action} rebuilds, and ${path} is not in the build context: mount it instead`);
   }
   const dependsOn = Object.entries(service.depends_on ?? {})
     .filter(([other]) => other in project.services)
