@@ -1,5 +1,7 @@
 import { execFile, execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -38,6 +40,20 @@ t.test(
     t.notMatch(await run('ls'), /app/);
   },
 );
+
+t.test('an interrupted pull does not exit with 0', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => void server.close());
+  await once(server, 'listening');
+  const image = `127.0.0.1:${(server.address() as AddressInfo).port}/app`;
+  const args = [flotilla, 'image', 'pull', image, '--image-dir', temporaryDirectory(t)];
+  const pulling = promisify(execFile)(process.execPath, args);
+  server.on('connection', (socket) => {
+    socket.resume().on('error', () => socket.destroy());
+    pulling.child.kill('SIGINT');
+  });
+  await t.rejects(pulling, { code: 130 });
+});
 
 t.test('flotilla image builds, tags, saves, loads from a pipe and pushes', withImageTools, async (t) => {
   const directory = temporaryDirectory(t);

@@ -83,7 +83,8 @@ export async function testShop(t: Test, cluster: Cluster): Promise<void> {
     t.match(table, /data_store .* Up \(healthy\)/);
     t.match(table, /migrate .* Exited \(0\)/);
     t.match(table, `127.0.0.1:${port}->80/tcp`);
-    t.equal(await project.output('logs migrate'), 'migrate-1  | ok\n');
+    const below = openProject(cluster, 'shop/web', { PORT: String(port), KUBECONFIG: '' });
+    t.equal(await below.output('logs migrate'), 'migrate-1  | ok\n', 'a subdirectory finds the file and the cluster');
     const result = await project.run('exec -e A=b -w /srv web sh -c', 'echo $A $PWD; echo oops >&2; cat; exit 3');
     t.same(result, { code: 3, stdout: 'b /srv\n', stderr: 'oops\n' });
   });
@@ -191,6 +192,17 @@ services:
   await project.output('build');
   await project.output('up -d');
   await logs.untilPrinted(/\| two$/m);
+
+  const worker = 'worker: {image: updates-web, stop_grace_period: 0s}';
+  project.write(file('', worker));
+  await project.output('up -d');
+  project.write(dockerfile('echo three; sleep 1000'));
+  await project.output('up -d --build');
+  t.match(await project.output('logs worker'), /three/, 'a service that only uses the image is replaced too');
+  project.write({ Dockerfile: 'FROM base:1\nRUN echo $((6 * 7)); exit 1' });
+  t.match(await project.run('build -q'), { code: 1, stderr: / 42$/m }, 'a quiet build shows the step that failed');
+  await project.output('down worker');
+  project.write(file(''));
 
   const before = await running();
   await project.output('restart');

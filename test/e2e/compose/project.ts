@@ -27,7 +27,7 @@ export interface TestProject {
 export function openProject(cluster: Cluster, name: string, variables: NodeJS.ProcessEnv = {}): TestProject {
   const directory = join(cluster.directory, name);
   const { uid, gid } = statSync(cluster.directory);
-  const env = { ...process.env, ...variables, HOME: cluster.directory, KUBECONFIG: cluster.kubeconfig };
+  const env = { ...process.env, HOME: cluster.directory, KUBECONFIG: cluster.kubeconfig, ...variables };
   const options = { cwd: directory, env, uid, gid };
   const argv = (line: string): string[] => [flotillaCommand, 'compose', ...line.split(' ')];
   const run = (line: string, ...more: string[]) => runCommand(process.execPath, [...argv(line), ...more], options);

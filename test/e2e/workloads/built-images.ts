@@ -1,8 +1,9 @@
 /** From a Dockerfile to a pod that answers, and to its successor after an edit. */
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { writeBaseArchive, writeFiles } from '../../build/projects.ts';
-import type { Cluster } from '../support/cluster.ts';
+import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
 import { apply, serviceUrl, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
@@ -53,10 +54,19 @@ export async function deployFromSource(cluster: Cluster) {
   return { context, build, untilAnswer };
 }
 
+/** There only `$KUBECONFIG` leads to the cluster. */
+async function buildInContext({ directory, kubeconfig }: Cluster, cwd: string): Promise<string> {
+  const { uid, gid } = statSync(directory);
+  const options = { cwd, uid, gid, env: { ...process.env, HOME: directory, KUBECONFIG: kubeconfig } };
+  return (await runCommand(process.execPath, [flotillaCommand, 'image', 'build', '-t', 'web:dev', '.'], options))
+    .stdout;
+}
+
 export async function testBuiltImages(t: Test, cluster: Cluster): Promise<void> {
-  const { build, untilAnswer } = await deployFromSource(cluster);
+  const { context, build, untilAnswer } = await deployFromSource(cluster);
   t.notMatch(await build('first'), 'restarted', 'the same image rolls nothing');
-  const output = await build('second');
+  writeFiles(context, { source: 'second' });
+  const output = await buildInContext(cluster, context);
   t.match(output, /\[3\/5\] RUN mkdir modules .*\n#4 CACHED\n/);
   t.match(output, `restarted deployment ${cluster.namespace}/web\n`);
   await untilAnswer('second');

@@ -21,4 +21,9 @@ export async function startMirror(t: Test): Promise<string> {
 
 export async function testMirror(t: Test, cluster: Cluster): Promise<void> {
   t.equal(await outputOf(cluster, 'mirrored', 'cat /origin', 'busybox:1'), 'mirror');
+  t.match(
+    await cluster.flotilla('image', 'pull', 'busybox:2'),
+    { code: 0 },
+    "the image commands use the cluster's file",
+  );
 }

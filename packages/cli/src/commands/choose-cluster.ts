@@ -1,6 +1,6 @@
 /** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
-import { existsSync, readdirSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
 import {
   type RunningCluster,
@@ -58,9 +58,26 @@ export function flagsToChoose({ cluster, stateDir, env }: KubeconfigChoice & { r
   return isHiddenByVariable || hasNeighbours ? `${state} --cluster ${cluster}` : state;
 }
 
-/** Those of all local clusters that are up. */
-export function runningKubeconfigs({ stateDir }: ClusterChoice): readonly string[] {
-  return allRunning(stateDir).map(({ kubeconfig }) => kubeconfig);
+/** The clusters that are up on this machine: that of the named kubeconfig, the machine's own, and those in the state directory. */
+export function runningClusters(choice: KubeconfigChoice): readonly RunningCluster[] {
+  const named = namedKubeconfig(choice);
+  const states = [named === undefined ? undefined : stateDirectoryAt(dirname(resolve(named))), chooseMachine(choice)];
+  const all = [
+    ...states.flatMap((state) => (state && readRunning(state.running)) ?? []),
+    ...allRunning(choice.stateDir),
+  ];
+  return [...new Map(all.map((one) => [one.kubeconfig, one])).values()];
+}
+
+/** If nothing else selects a cluster, returns the user's nearest state directory above the current one in which a cluster is up. */
+export function stateDirectoryAbove(choice: KubeconfigChoice): string | undefined {
+  if (choice.stateDir !== defaultStateBase || existsSync(defaultStateBase)) return undefined;
+  if ((namedKubeconfig(choice) ?? chooseMachine(choice)) !== undefined) return undefined;
+  for (let below = process.cwd(); below !== dirname(below); below = dirname(below)) {
+    const base = join(dirname(below), defaultStateBase);
+    if (existsSync(base) && statSync(base).uid === process.getuid?.() && allRunning(base).length > 0) return base;
+  }
+  return undefined;
 }
 
 /** The names of the local clusters that have state in this directory, up or down. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
 import { type BuildRequest, type BuiltImage, build, pruneBuildCache } from '@flotilla/oci/build';
-import { runningKubeconfigs } from './choose-cluster.ts';
+import { runningClusters } from './choose-cluster.ts';
 import {
   type ImageContext,
   type ImageFlags,
@@ -13,6 +13,7 @@ import {
   publish,
   serverOf,
   withImages,
+  withRegistries,
 } from './image.ts';
 
 export interface BuildFlags extends ImageFlags, Pick<BuildRequest, 'target' | 'platform' | 'pull' | 'network'> {
@@ -32,7 +33,10 @@ export async function runBuild(directory: string, flags: BuildFlags, context: Im
     ...(file === '-' ? { dockerfileText: await text(process.stdin) } : { dockerfile: file }),
     tags,
     args: parsePairs(buildArg, context.env),
-    labels: parsePairs(label, {}),
+    labels: parsePairs(
+      label.map((one) => (one.includes('=') ? one : `${one}=`)),
+      {},
+    ),
     secrets: Object.fromEntries(secret.map((one) => readSecret(one, context.env))),
     noCache: !flags.cache,
   };
@@ -42,7 +46,7 @@ export async function runBuild(directory: string, flags: BuildFlags, context: Im
   const kubeconfigs = server
     ? [server.state.kubeconfig]
     : flags.imageDir === undefined
-      ? runningKubeconfigs(flags)
+      ? runningClusters({ ...flags, env: context.env }).map(({ kubeconfig }) => kubeconfig)
       : [];
   for (const kubeconfig of tags.length > 0 ? kubeconfigs : []) {
     const { rollUsersOf } = await import('./image-rollout.ts');
@@ -54,7 +58,7 @@ export async function runBuild(directory: string, flags: BuildFlags, context: Im
 export function buildImage(flags: ImageFlags, request: BuildRequest, context: ImageContext): Promise<BuiltImage> {
   const { report, signal } = context;
   const server = serverOf(flags, context);
-  return withImages(flags, async (library) => {
+  return withImages(withRegistries(flags, context), async (library) => {
     const image = await build(request, {
       library,
       async provideImage(name, { pull }) {

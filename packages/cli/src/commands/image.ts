@@ -17,11 +17,11 @@ import {
   writeArchive,
 } from '@flotilla/oci';
 import { textTable } from '../terminal/text-table.ts';
-import { type ClusterChoice, chooseMachine, refuseIfMachineIsHidden } from './choose-cluster.ts';
+import { type ClusterChoice, chooseMachine, refuseIfMachineIsHidden, runningClusters } from './choose-cluster.ts';
 
 export interface ImageFlags extends ClusterChoice {
   readonly imageDir?: string;
-  readonly registries?: string;
+  readonly registries?: string | undefined;
 }
 
 /** The dependencies of an image command. */
@@ -139,7 +139,7 @@ export function saveImages(
 
 /** Returns the digest in the registry. */
 export function pushImage(flags: ImageFlags, image: string, context: ImageContext): Promise<string> {
-  return withImages(flags, async (library) => {
+  return withImages(withRegistries(flags, context), async (library) => {
     await adoptShared(serverOf(flags, context), library, image);
     return library.push(image, { auth: authFor(image), signal: context.signal, report: context.report });
   });
@@ -150,8 +150,17 @@ export function authFor(image: string) {
   return credentialsFor(parseImageName(image), [ownCredentials()])[0];
 }
 
-export function pullImage(flags: ImageFlags, name: string, signal: AbortSignal): Promise<string> {
-  return withImages(flags, async ({ pull }) => shortId(await pull(name, { auth: authFor(name), signal })));
+export function pullImage(flags: ImageFlags, name: string, context: ImageContext): Promise<string> {
+  return withImages(withRegistries(flags, context), async ({ pull }) =>
+    shortId(await pull(name, { auth: authFor(name), signal: context.signal })),
+  );
+}
+
+/** Without `--registries`, a command reaches registries as the nodes of the running cluster do. */
+export function withRegistries(flags: ImageFlags, { env }: ImageContext): ImageFlags {
+  if ((flags.registries ?? flags.imageDir) !== undefined) return flags;
+  const clusters = runningClusters({ ...flags, env });
+  return { ...flags, registries: clusters.find(({ cluster }) => cluster === (flags.cluster ?? cluster))?.registries };
 }
 
 /** @throws OperatingError `IMAGE_NOT_FOUND`, and then removes none */

@@ -16,7 +16,7 @@ import { type Invocation, projectOf } from './load.ts';
 export interface Images {
   /** Undefined if there is no such image. */
   readonly idOf: (image: string) => Promise<string | undefined>;
-  readonly build: (request: BuildRequest, report: (line: string) => void) => Promise<{ readonly id: string }>;
+  readonly build: (request: BuildRequest, report: (line: string) => void) => Promise<unknown>;
 }
 
 export interface BuildFlags {
@@ -42,24 +42,45 @@ interface EnsureOptions extends BuildFlags {
   readonly report: (line: string) => void;
 }
 
-/** @returns the image ID of each service that has a `build` and an image here */
+/** @returns the image ID of each service whose image the project builds, if it is here */
 export async function ensureImages(project: Project, options: EnsureOptions): Promise<ReadonlyMap<string, string>> {
   const { when, images } = options;
   const report = options.quiet ? () => undefined : options.report;
-  const ids = new Map<string, string>();
   for (const [name, service] of inDependencyOrder(project)) {
-    if (!service.build) continue;
+    if (!service.build || when === 'never') continue;
     const image = imageOf(project, name);
-    const isForced = when === 'always' || (when === 'missing' && service.pull_policy === 'build');
-    let id = isForced ? undefined : await images.idOf(image);
-    if (id === undefined && when !== 'never') {
+    if (when === 'always' || service.pull_policy === 'build' || (await images.idOf(image)) === undefined) {
       report(` Image ${image}  Building`);
-      ({ id } = await images.build(requestOf(project, name, options), report));
+      const request = requestOf(project, name, options);
+      await (options.quiet ? buildQuietly(request, options) : images.build(request, report));
       report(` Image ${image}  Built`);
     }
+  }
+  // A worker often runs the image that another service builds.
+  const all = { ...project, services: { ...project.services, ...project.disabledServices } };
+  const built = Object.entries(all.services).flatMap(([name, { build }]) => (build ? imageOf(all, name) : []));
+  const ids = new Map<string, string>();
+  for (const name of Object.keys(project.services)) {
+    const id = built.includes(imageOf(project, name)) ? await images.idOf(imageOf(project, name)) : undefined;
     if (id !== undefined) ids.set(name, id);
   }
   return ids;
+}
+
+const failureMaxLines = 50;
+
+/** Prints warnings, and the last lines of a step that fails. */
+async function buildQuietly(request: BuildRequest, { images, report }: EnsureOptions): Promise<void> {
+  let step: string[] = [];
+  try {
+    await images.build(request, (line) => {
+      if (line.startsWith('WARNING:')) report(line);
+      else step = line === '' ? [] : [...step.slice(1 - failureMaxLines), line];
+    });
+  } catch (error) {
+    for (const line of step) report(line);
+    throw error;
+  }
 }
 
 function requestOf(project: Project, name: string, flags: BuildFlags): BuildRequest {

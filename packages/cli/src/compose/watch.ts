@@ -75,6 +75,8 @@ export async function watchProject(session: Session, options: WatchOptions): Pro
         });
       }
     }
+  } catch (error) {
+    if (!signal.aborted) throw error;
   } finally {
     await Promise.all(watchers.map((watcher) => watcher.close()));
   }
@@ -117,7 +119,9 @@ async function react(
   const has = (action: WatchRule['action']): boolean => batch.some((trigger) => trigger.action === action);
   const service = followed.current().get(name);
   // A restarted container starts from its image, so the files have to get there by a build.
-  if (project.services[name]?.build && (has('rebuild') || has('sync+restart'))) return options.rebuild(name);
+  const { build, develop } = project.services[name] ?? {};
+  const losesFiles = has('restart') && develop?.watch?.some(({ action }) => action.startsWith('sync'));
+  if (build && (has('rebuild') || has('sync+restart') || losesFiles)) return options.rebuild(name);
   if (service && (has('restart') || has('sync+restart'))) {
     const written = await restartService(session, service.object);
     return awaitServices(session, new Map([[name, { written, until: 'started' }]]), { followed });

@@ -9,7 +9,12 @@ import type { LogsFlags } from '../compose/logs.ts';
 import type { PsFlags } from '../compose/ps.ts';
 import type { Session } from '../compose/session.ts';
 import type { UpFlags } from '../compose/up.ts';
-import { type ClusterChoice, chooseKubeconfig, chooseMachine } from '../commands/choose-cluster.ts';
+import {
+  type ClusterChoice,
+  chooseKubeconfig,
+  chooseMachine,
+  stateDirectoryAbove,
+} from '../commands/choose-cluster.ts';
 import { withChoice } from './cluster-flags.ts';
 import type { ImageFlags } from '../commands/image.ts';
 import type { ProgramContext } from '../commands/context.ts';
@@ -44,10 +49,22 @@ const withCluster = (command: Command): Command =>
 const withImageStore = (command: Command): Command =>
   command
     .option('--image-dir <directory>', "image store directory (default: the kubelet's)")
-    .option('--registries <file>', "mirrors, certificates and credentials for builds, as in k3s's registries.yaml");
+    .option(
+      '--registries <file>',
+      "mirrors, certificates and credentials for builds, as in k3s's registries.yaml (default: the cluster's)",
+    );
 
 const withLogFormat = (command: Command): Command =>
   command.option('--no-color', 'print no colors').option('--no-log-prefix', "don't print the replica's name");
+
+/** The commands of Compose that people miss most → what to do instead. */
+const missingCommands = {
+  run: 'use `exec`, or give the task a service with a profile, and run `up --exit-code-from TASK TASK`',
+  stop: '`down [SERVICE…]` stops services, and keeps their named volumes',
+  start: '`up -d [SERVICE…]` starts services',
+  pull: '`up` pulls missing images; for newer ones, run `up --pull always`',
+  push: 'run `flotilla image push` for each of `compose config --images`',
+};
 
 export function addComposeCommands(program: Command, context: ProgramContext): void {
   const group = program
@@ -58,6 +75,15 @@ export function addComposeCommands(program: Command, context: ProgramContext): v
     .option('--project-directory <directory>', "base of relative paths (default: the first file's directory)")
     .option('--env-file <file>', 'variables for interpolation; may be repeated (default: .env)', gather)
     .option('--profile <name>', 'enable the services of a profile; may be repeated', gather);
+  // The compose file is found from a subdirectory, so its cluster is too.
+  group.hook('preAction', (_, command) => {
+    const above = stateDirectoryAbove({ ...command.opts<ClusterFlags>(), env: context.env });
+    if (above !== undefined) command.setOptionValue('stateDir', above);
+  });
+  for (const [name, advice] of Object.entries(missingCommands)) {
+    const command = group.command(`${name} [arguments...]`, { hidden: true }).allowUnknownOption();
+    command.action(() => command.error(`flotilla: there is no compose ${name}: ${advice}`));
+  }
   const actions = actionsOf(group, context);
   addLifecycleCommands(group, actions);
   addInspectionCommands(group, actions);

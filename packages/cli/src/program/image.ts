@@ -43,7 +43,7 @@ export function addImageCommands(program: Command, { screen, env, signal }: Prog
   withRegistries(group.command('pull <image>'))
     .description('pull an image from its registry')
     .action(async (image: string, flags: ImageFlags) => {
-      say(`pulled ${image}: ${await (await load()).pullImage(flags, image, signal)}`);
+      say(`pulled ${image}: ${await (await load()).pullImage(flags, image, context)}`);
     });
   withRegistries(group.command('push <image>'))
     .description('push an image to its registry')
@@ -74,7 +74,7 @@ export function addImageCommands(program: Command, { screen, env, signal }: Prog
 }
 
 function withRegistries(command: Command): Command {
-  const help = "mirrors, certificates and credentials, as in k3s's registries.yaml";
+  const help = "mirrors, certificates and credentials, as in k3s's registries.yaml (default: the cluster's)";
   return withDirectory(command).option('--registries <file>', help);
 }
 

@@ -9,6 +9,9 @@ import { tellParent } from '../commands/up-detached.ts';
 /** A second signal within this time is the same request, milliseconds. */
 const debounceMs = 500;
 
+/** When one of these is cut short, that must not look like a success. */
+const mustFinish = ['image', 'compose'];
+
 /** @returns the exit code */
 export async function runProgram(argv: readonly string[]): Promise<number> {
   const stopping = new AbortController();
@@ -37,8 +40,9 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
   } catch (error) {
     // Commander has already printed the error; asking for help is no error.
     if (error instanceof CommanderError) return error.exitCode;
-    // An interrupted `init` or `join` says what it has undone, and an interrupted build must not look like a success.
-    if (stopping.signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(codeOf(error) ?? '')) return 0;
+    // An interrupted `init` or `join` says what it has undone, and a build where it was.
+    if (stopping.signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(codeOf(error) ?? ''))
+      return mustFinish.includes(argv[2] ?? '') ? 130 : 0;
     const message = failureText(error);
     process.stderr.write(`flotilla: ${message}\n`);
     await tellParent({ type: 'failed', message });

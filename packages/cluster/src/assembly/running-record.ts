@@ -12,6 +12,7 @@ export function runningRecord(input: ClusterInput, configFile: string): RunningC
     identity: processIdentity(process.pid) ?? '',
     server: apiUrl(input),
     kubeconfig: state.kubeconfig,
+    registries: spec.images?.registries,
     brainEndpoints: clientEndpoints(input),
     storeCredential: storeTls(input, 'admin'),
     apiServers: apiServersOf(spec).map(({ name, host, port }) => ({ name, endpoint: `${host}:${port}` })),

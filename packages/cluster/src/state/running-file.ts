@@ -25,6 +25,8 @@ export interface RunningCluster {
   /** URL of the API load balancer. */
   readonly server: string;
   readonly kubeconfig: string;
+  /** Absolute path of the `registries.yaml` with which its nodes pull. */
+  readonly registries?: string | undefined;
   /** `host:port` of each member, for etcd clients; a URL if it serves TLS. */
   readonly brainEndpoints: readonly string[];
   /** The files that clients need to connect to members over TLS. */
