@@ -26,6 +26,7 @@ const nodeOf = (address: string): string => (address === near || address === nea
 
 interface Made {
   readonly name: string;
+  readonly annotations?: Readonly<Record<string, string>>;
   readonly spec: ServiceSpec;
   readonly endpoints: readonly (string | Endpoint)[];
   /** The port of the endpoints, for services whose slices have others than the usual one. */
@@ -38,8 +39,8 @@ function endpointOf(one: string | Endpoint): Endpoint {
   return typeof one === 'string' ? { addresses: [one], conditions: ready, nodeName: nodeOf(one) } : one;
 }
 
-async function make(actor: Actor, { name, spec, endpoints, ports }: Made): Promise<void> {
-  const service: Service = { apiVersion: 'v1', kind: 'Service', metadata: { name, namespace }, spec };
+async function make(actor: Actor, { name, annotations, spec, endpoints, ports }: Made): Promise<void> {
+  const service: Service = { apiVersion: 'v1', kind: 'Service', metadata: { name, namespace, annotations }, spec };
   const family = spec.ipFamilies?.[0] ?? 'IPv4';
   const slice: EndpointSlice = {
     apiVersion: 'discovery.k8s.io/v1',
@@ -257,6 +258,49 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       const spec = { clusterIP: '10.96.1.18', externalIPs: [externalAddress], ports: [{ port: 54, protocol: 'UDP' }] };
       await make(node, { name: 'late', spec, endpoints: [far[0]] });
       await outside.askUntil(early, isFrom(far[0]));
+    },
+    async 'a cluster IP for all ports follows its healthy endpoints, and no other Service takes a port of it'(
+      t,
+      { node },
+    ) {
+      const annotations = { 'flotilla.dev/all-ports': 'true' };
+      const spec = { clusterIP: '10.96.1.30', ports: [tcp({ port: 1 })] };
+      const write = (...endpoints: Made['endpoints']) => make(node, { name: 'all', annotations, spec, endpoints });
+      const service = place(spec.clusterIP, endpointPort);
+      await write(near, far[0]);
+      if (mode === 'userspace') return void (await node.askUntil(service, isRefused));
+      await reachesAll(node, spec.clusterIP, [near, far[0]], endpointPort);
+      const thief = { clusterIP: '10.96.1.31', externalIPs: [spec.clusterIP], ports: [tcp({ port: endpointPort })] };
+      await make(node, { name: 'thief', spec: thief, endpoints: [near] });
+      const unhealthy = { ...endpointOf(far[0]), conditions: { ...ready, serving: false } };
+      await write(unhealthy, far[1]);
+      await node.askUntil(service, isFrom(far[1]));
+      t.same(new Set(await answersOf(node, spec.clusterIP, endpointPort)), new Set([far[1]]));
+      const flow = { ...service, transport: 'UDP', ...(!missingTools('conntrack') && { clientPort: 5_356 }) } as const;
+      await node.askUntil(flow, isFrom(far[1]));
+      await write(unhealthy);
+      await node.askUntil(flow, isFrom(far[0]));
+      await write();
+      await node.askUntil(service, isRefused);
+    },
+    async 'a host port at 127.0.0.1 answers on the node, and a load balancer there takes no port from a program'(
+      t,
+      { node },
+    ) {
+      await node.follow({ what: 'serve', place: place('127.0.0.1', 8084) });
+      const service: Service = {
+        apiVersion: 'v1',
+        kind: 'Service',
+        metadata: { name: 'squatter', namespace },
+        spec: { type: 'LoadBalancer', clusterIP: '10.96.1.32', ports: [tcp({ port: 8084 })] },
+        status: { loadBalancer: { ingress: [{ ip: '127.0.0.1' }] } },
+      };
+      await make(node, { name: 'squatter', spec: service.spec, endpoints: [near] });
+      const pod = podWith('private', [{ containerPort: endpointPort, hostPort: 8083, hostIP: '127.0.0.1' }]);
+      await node.follow({ what: 'apply', objects: { services: [service], pods: [pod] } });
+      await node.askUntil(place('127.0.0.1', 8083), isFrom(near));
+      await node.askUntil(place(nodeAddress, 8083), isRefused);
+      t.match(await node.askUntil(place('127.0.0.1', 8084), isFrom(near, '127.0.0.1')), /^127\.0\.0\.1 /);
     },
     async 'a datagram from port 0 harms nobody'(t, { node }) {
       const missing = missingTools('python3');

@@ -21,7 +21,7 @@ import {
   type Suspects,
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
-import type { Dataplane, RouteNotices } from './table/dataplane.ts';
+import { type Dataplane, type RouteNotices, withLocalhostIn } from './table/dataplane.ts';
 import { createHealthServers, healthChecks } from './health-checks.ts';
 import { proxyMetrics } from './metrics.ts';
 import { nftablesDataplane, nftablesProblem, usableFamilies } from './nftables/dataplane.ts';
@@ -93,10 +93,11 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     },
   };
   const families = problem === undefined ? await usableFamilies() : [];
+  const sockets = userspaceDataplane({ notices, network: clusterNetwork ?? ownNetwork, clusterRanges, clock, logger });
   const dataplane =
     problem === undefined
-      ? nftablesDataplane({ families, clusterRanges, notices, logger })
-      : userspaceDataplane({ notices, network: clusterNetwork ?? ownNetwork, clusterRanges, clock, logger });
+      ? withLocalhostIn(sockets, nftablesDataplane({ families, clusterRanges, notices, logger }))
+      : sockets;
 
   const common = { clock, logger };
   const isOutside = clusterNetwork !== undefined;

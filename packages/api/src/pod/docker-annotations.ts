@@ -1,6 +1,6 @@
 /**
- * Annotations that ask for what Docker does and a pod's spec can't say, because only the node knows the image. The add-on `compose`
- * writes them; the kubelet and the cluster DNS read them.
+ * Annotations that ask for what Docker does and the spec of a pod or Service can't say. The add-on `compose` writes them; the
+ * kubelet, the proxy and the cluster DNS read them.
  */
 import type { Container } from '../object.ts';
 
@@ -11,10 +11,12 @@ export const dockerAnnotations = {
   healthcheck: 'flotilla.dev/healthcheck',
   /** On a pod: names of claim and emptyDir volumes, with commas. An empty one is filled with what the image has at its mount path. */
   fillVolumes: 'flotilla.dev/fill-volumes',
-  /** On a pod: names of networks, with commas. The pod resolves the aliases on these networks of its namespace. */
+  /** On a pod: names of networks, with commas. The pod resolves an alias on the first of them that has it. */
   networks: 'flotilla.dev/networks',
-  /** On a headless Service: `ALIAS.NETWORK`, with commas. */
+  /** On a Service: `ALIAS.NETWORK`, with commas. */
   aliases: 'flotilla.dev/aliases',
+  /** On a Service, with the value `true`: its cluster IP forwards every port and protocol to the endpoints of its first port. */
+  allPorts: 'flotilla.dev/all-ports',
 } as const;
 
 /** A field that is absent or 0 has Docker's default. */

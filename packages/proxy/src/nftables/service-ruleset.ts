@@ -8,6 +8,7 @@
  *                 10.96.0.7 . tcp . 80 . 32769  → 10.244.1.5 . 8080
  *
  * The drawn number is the mark of the connection, and its high bits tell later rules about the route. Services with session affinity have chains of their own, because each endpoint remembers its clients.
+ * Routes for all ports have the same maps without protocol and port, named `any-…`.
  */
 import { type IpFamily, ipFamilyOf } from '@flotilla/base';
 import { addressRanges, addressText, merged } from '../table/ranges.ts';
@@ -40,6 +41,9 @@ map services { type ${destinationType} : verdict; }
 map inside { type ${destinationType} : verdict; }
 map endpoints { type ${destinationType} . mark : ${address} . inet_service; }
 set refused { type ${destinationType}; }
+map any-services { type ${address} : verdict; }
+map any-endpoints { type ${address} . mark : ${address}; }
+set any-refused { type ${address}; }
 set limited { type ${destinationType}; }
 set admitted { type ${destinationType} . ${address}; flags interval; }
 set cluster { type ${address}; flags interval; }
@@ -54,18 +58,24 @@ chain arriving {
   type filter hook prerouting priority -110
   ct state new ${destination} @limited ${destination} . ${ip} saddr != @admitted drop
 }
-chain ending { type filter hook input priority 0; ct state new ${destination} @refused goto refuse; }
-chain passing { type filter hook forward priority 0; ct state new ${destination} @refused goto refuse; }
-chain leaving { type filter hook output priority 0; ct state new ${destination} @refused goto refuse; }
+chain unserved {
+  ${destination} @refused goto refuse
+  ${ip} daddr @any-refused goto refuse
+}
+chain ending { type filter hook input priority 0; ct state new goto unserved; }
+chain passing { type filter hook forward priority 0; ct state new goto unserved; }
+chain leaving { type filter hook output priority 0; ct state new goto unserved; }
 chain from-outside {
   type nat hook prerouting priority -100
   ${ip} saddr @cluster ${destination} vmap @inside
   ${destination} vmap @services
+  ${ip} daddr vmap @any-services
 }
 chain from-here {
   type nat hook output priority -100
   ${destination} vmap @inside
   ${destination} vmap @services
+  ${ip} daddr vmap @any-services
 }
 chain on-the-way {
   type nat hook postrouting priority 100
@@ -91,10 +101,41 @@ export function serviceRuleset(table: RouteTable, { family, clusterRanges }: Ser
   const parts: Part[] = [{ sets: new Map(), chains: new Map(), elements }];
   for (const route of table.values()) {
     let entry = known.get(route);
-    if (!entry) known.set(route, (entry = { family: ipFamilyOf(route.host), part: partOf(route) }));
+    if (!entry) {
+      const part = route.protocol === 'ANY' ? anyPortPartOf(route) : partOf(route);
+      known.set(route, (entry = { family: ipFamilyOf(route.host), part }));
+    }
     if (entry.family === family) parts.push(entry.part);
   }
   return parts;
+}
+
+/** Only a pod on this node can reach itself through a Service. */
+function hairpinsOf(endpoints: readonly Endpoint[]): Part['elements'] {
+  return endpoints.flatMap(({ address, isElsewhere }) =>
+    isElsewhere === true ? [] : [['themselves', `${address} . ${address}`, ''] as const],
+  );
+}
+
+function anyPortPartOf({ host, endpoints }: Route): Part {
+  if (endpoints.length === 0) return { sets: new Map(), chains: new Map(), elements: [['any-refused', host, '']] };
+  const { ip } = familySyntax[ipFamilyOf(host)];
+  const firstNumber = endpoints.length > 1 ? hasChoiceMark : 0;
+  const name = `any-choose-${endpoints.length}`;
+  const rules = [
+    `ct mark set numgen random mod ${endpoints.length} offset ${firstNumber}`,
+    `dnat ${ip} to ${ip} daddr . ct mark map @any-endpoints`,
+  ];
+  return {
+    sets: new Map(),
+    chains: new Map([[name, rules]]),
+    elements: [
+      ['any-services', host, `goto ${name}`],
+      ['addresses', host, ''],
+      ...endpoints.map(({ address }, i) => ['any-endpoints', `${host} . ${firstNumber + i}`, address] as const),
+      ...hairpinsOf(endpoints),
+    ],
+  };
 }
 
 interface Affinity {
@@ -110,7 +151,7 @@ function partOf(route: Route): Part {
   const key = `${host} . ${protocol.toLowerCase()} . ${port}`;
   const sets = new Map<string, string>();
   const chains = new Map<string, readonly string[]>();
-  const elements: [string, string, string][] = [];
+  const elements = [...hairpinsOf([...endpoints, ...insideEndpoints])];
 
   const choose = (places: readonly Endpoint[], firstNumber: number): string => {
     const name = `choose-${places.length}-from-${firstNumber}`;
@@ -157,10 +198,6 @@ function partOf(route: Route): Part {
     elements.push(['admitted', `${key} . ${addressText(range, family)}`, '']);
   }
   if (kind === 'cluster') elements.push(['addresses', host, '']);
-  // Only a pod on this node can reach itself through the service.
-  for (const { address, isElsewhere } of [...endpoints, ...insideEndpoints]) {
-    if (isElsewhere !== true) elements.push(['themselves', `${address} . ${address}`, '']);
-  }
   if (insideEndpoints.length > 0) elements.push(['inside', key, verdictFor(insideEndpoints, insideNumbers)]);
   const firstNumber = kind === 'external' && !route.insideEndpoints ? hiddenNumbers : 0;
   if (endpoints.length > 0) elements.push(['services', key, verdictFor(endpoints, firstNumber)]);

@@ -24,14 +24,16 @@ const endpointsOf = (route: Route | undefined): readonly string[] =>
 
 /** @returns the routes that have lost an endpoint whose clients could not be moved, because `conntrack` does not work here */
 export async function forgetStaleFlows({ before, after }: RouteChange): Promise<readonly Route[]> {
-  const added = [...after].filter(
-    ([key, route]) => route.protocol === 'UDP' && !isServed(before.get(key)) && isServed(route),
-  );
-  const reduced = [...before].filter(([key, route]) => route.protocol === 'UDP' && hasLost(route, after.get(key)));
+  const added = [...after].filter(([key, route]) => carriesUdp(route) && !isServed(before.get(key)) && isServed(route));
+  const reduced = [...before].filter(([key, route]) => carriesUdp(route) && hasLost(route, after.get(key)));
   const changed = new Map([...added, ...reduced]);
+  const isStaleIn = (key: string, endpoint: Endpoint): boolean =>
+    changed.has(key) && !endpointsOf(after.get(key)).includes(endpointKey(endpoint));
   const isStale = ({ host, port, endpoint }: Flows): boolean => {
     const key = routeKey({ protocol: 'UDP', host, port });
-    return changed.has(key) && !endpointsOf(after.get(key)).includes(endpointKey(endpoint));
+    return (
+      isStaleIn(key, endpoint) || isStaleIn(routeKey({ protocol: 'ANY', host, port: 0 }), { ...endpoint, port: 0 })
+    );
   };
   for (const family of new Set([...changed.values()].map(({ host }) => ipFamilyOf(host)))) {
     const all = await listFlows(family);
@@ -39,6 +41,10 @@ export async function forgetStaleFlows({ before, after }: RouteChange): Promise<
     for (const flows of all.filter(isStale)) await forget(flows);
   }
   return [];
+}
+
+function carriesUdp({ protocol }: Route): boolean {
+  return protocol === 'UDP' || protocol === 'ANY';
 }
 
 function isServed(route: Route | undefined): boolean {

@@ -21,3 +21,20 @@ export interface RouteNotices {
   /** Called when the route is served at another port. */
   moved(route: Route, port: number): void;
 }
+
+/**
+ * Gives the routes at localhost to a dataplane with sockets. The kernel's NAT would not forward from there to a pod, would take the port
+ * from a program of the machine, and would serve a neighbor that sends its packets for 127.0.0.1 to this machine.
+ */
+export function withLocalhostIn(sockets: Dataplane, kernel: Dataplane): Dataplane {
+  return {
+    async apply(table) {
+      const [local, others] = [new Map<string, Route>(), new Map<string, Route>()];
+      for (const [key, route] of table)
+        (route.host === '127.0.0.1' || route.host === '::1' ? local : others).set(key, route);
+      await Promise.all([sockets.apply(local), kernel.apply(others)]);
+    },
+    routes: () => [...kernel.routes(), ...sockets.routes()],
+    close: async () => void (await Promise.all([sockets.close(), kernel.close()])),
+  };
+}

@@ -1,7 +1,8 @@
 /** A route: an address and port, and the endpoints to which the dataplane sends its connections. */
 import type { Pod, Service } from '@flotilla/api';
 
-export type Protocol = 'TCP' | 'UDP' | 'SCTP';
+/** `ANY` stands for all traffic to an address. The route and its endpoints then have port 0. */
+export type Protocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
 
 export interface Endpoint {
   readonly address: string;

@@ -13,6 +13,7 @@ import {
   type PortEndpoint,
   type Service,
   type ServicePort,
+  dockerAnnotations,
   hasNodePorts,
   portEndpoints,
 } from '@flotilla/api';
@@ -70,7 +71,16 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
     const rival = routes.get(routeKey(route));
     if (!rival || rival.isOnNode === true) decide(routeKey(route), route, rival);
   }
+  removeShadowed(routes);
   return routes;
+}
+
+/** A route for all ports has its address to itself, or another Service could take one of them by `externalIPs`. */
+function removeShadowed(routes: Map<string, Route>): void {
+  const whole = new Set<string>();
+  for (const { protocol, host } of routes.values()) if (protocol === 'ANY') whole.add(host);
+  if (whole.size === 0) return;
+  for (const [key, { protocol, host }] of routes) if (protocol !== 'ANY' && whole.has(host)) routes.delete(key);
 }
 
 /**
@@ -130,7 +140,7 @@ function routesOf(
   { nodePortAddresses, node, clusterAddresses = true, nodeLoadBalancers = false, suspects }: ServiceTableInput,
   { service, port, slices, family }: PortInput,
 ): Route[] {
-  const { spec, status } = service;
+  const { metadata, spec, status } = service;
   const { sessionAffinity, sessionAffinityConfig, externalIPs = [], loadBalancerSourceRanges: ranges = [] } = spec;
   const all = portEndpoints({ slices, port, family });
   const affine = sessionAffinity === 'ClientIP';
@@ -159,6 +169,12 @@ function routesOf(
   const routes: Route[] = [];
   if (clusterAddresses) {
     for (const host of addressesOf(service).filter(isServed)) routes.push({ ...inside, host, port: port.port });
+  }
+  if (clusterAddresses && port === spec.ports?.[0] && metadata.annotations?.[dockerAnnotations.allPorts] === 'true') {
+    const policy = { isLocal: spec.internalTrafficPolicy === 'Local', node, suspects };
+    const endpoints = endpointsOf(healthiest(all), policy).map((endpoint) => ({ ...endpoint, port: 0 }));
+    for (const host of addressesOf(service).filter(isServed))
+      routes.push({ ...inside, protocol: 'ANY', host, port: 0, endpoints });
   }
   if (hasNodePorts(spec) && port.nodePort) {
     for (const host of nodePortAddresses.filter(isServed)) routes.push({ ...outside, host, port: port.nodePort });
@@ -191,6 +207,12 @@ function routesOf(
     }
   }
   return routes;
+}
+
+/** `publishNotReadyAddresses` keeps a lone unhealthy replica reachable. It must not send requests to one that starts or stops beside others. */
+function healthiest(all: readonly PortEndpoint[]): readonly PortEndpoint[] {
+  const healthy = all.filter(({ isReady, isServing, isTerminating }) => isReady && isServing && !isTerminating);
+  return healthy.length > 0 ? healthy : all;
 }
 
 /** A node serves the port even while the status omits its address: the control plane may be wrong about the node. */

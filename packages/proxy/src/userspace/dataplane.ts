@@ -38,10 +38,11 @@ export function userspaceDataplane({ notices, ...options }: UserspaceOptions): D
     closings.add(closing);
   };
   const open = (key: string, route: Route): void => {
-    if (route.protocol === 'SCTP') {
+    if (route.protocol === 'SCTP' || route.protocol === 'ANY') {
       if (refused.has(key)) return;
       refused.add(key);
-      const message = 'SCTP requires the nftables dataplane: install the nftables package';
+      const what = route.protocol === 'ANY' ? 'forwarding all ports' : 'SCTP';
+      const message = `${what} requires the nftables dataplane: install the nftables package`;
       return notices.denied(route, { reason: 'ProtocolNotServed', message });
     }
     const create = route.protocol === 'UDP' ? createUdpForwarder : createTcpForwarder;
