@@ -80,8 +80,8 @@ export interface ImageService {
   listImages(request: { readonly filter?: { readonly image?: ImageSpec } }): Promise<{
     readonly images: readonly Image[];
   }>;
-  /** `image` is absent if the image is not present on the node. */
-  imageStatus(request: { readonly image: ImageSpec }): Promise<{ readonly image?: Image }>;
+  /** `image` is absent if the image is not present on the node. Without `verbose` it may lack its `healthcheck`. */
+  imageStatus(request: { readonly image: ImageSpec; readonly verbose?: boolean }): Promise<{ readonly image?: Image }>;
   /**
    * Pulls an image. `image_ref` identifies it exactly, for `createContainer`.
    * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`

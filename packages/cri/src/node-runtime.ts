@@ -21,10 +21,7 @@ export interface NodeRuntime {
   readonly images: ImageService | undefined;
   /** True if a container with `hostImage` can run this program. A runtime without `hostImage` omits this method. */
   hasProgram?(program: string): boolean;
-  /**
-   * True if it reads images itself: it mounts image volumes, fills volumes from an image, and reports a HEALTHCHECK.
-   * Default: a pod with an image volume is rejected.
-   */
+  /** True if it mounts image volumes. Default: a pod with an image volume is rejected. */
   readonly mountsImages?: boolean;
   /** True if the machine's mount at this path has not propagated to the runtime. Default: it shares the machine's mounts. */
   missesMount?(path: string): boolean;

@@ -77,7 +77,7 @@ export interface PodManager {
 export function createPodManager(options: PodManagerOptions): PodManager {
   const { nodeRuntime, client, node, podsDirectory, logsDirectory, admission, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, stats, fileOwners, plainProcesses, ignores, rejects } = nodeRuntime;
-  const ignoredAnnotations = nodeRuntime.mountsImages === true ? [] : imageAnnotations;
+  const ignoredAnnotations = images ? [] : imageAnnotations;
   const { nodeName } = node;
   const { csi } = options;
 

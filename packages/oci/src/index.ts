@@ -1,5 +1,6 @@
 /** OCI images: references, registries, the image store, layers. */
 export { defaultImageDirectory, imageDirectoryFor, type ImageLibrary, openImageLibrary } from './image-library.ts';
+export { parseImageConfig } from './format/image-config.ts';
 export { formatImageName, parseImageName } from './format/image-name.ts';
 export { createImages, type Images, type PreparedImage } from './images.ts';
 export { whiteoutsName } from './layers/unpacking.ts';

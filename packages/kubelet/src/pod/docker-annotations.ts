@@ -3,7 +3,7 @@ import { type Container, type Pod, type Probes, dockerAnnotations, healthcheckPr
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { Image } from '@flotilla/cri';
 
-/** These need a runtime that reads images itself. */
+/** These need a runtime with images. */
 export const imageAnnotations: readonly string[] = [dockerAnnotations.healthcheck, dockerAnnotations.fillVolumes];
 
 function listOf({ metadata }: Pod, annotation: string): readonly string[] {
@@ -30,6 +30,10 @@ export function networkDomains(pod: Pod, clusterDomain: string): readonly string
   const names = listOf(pod, dockerAnnotations.networks).filter((name) => /^[a-z][-a-z0-9]{0,62}$/.test(name));
   const domain = [...names, names.length, pod.metadata.namespace, 'net', clusterDomain].join('.');
   return names.length === 0 || domain.length > 253 ? [] : [domain];
+}
+
+export function asksForHealthcheck({ metadata }: Pod): boolean {
+  return metadata.annotations?.[dockerAnnotations.healthcheck] !== undefined;
 }
 
 /**

@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
-import { events, nodes, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
+import { dockerAnnotations, events, nodes, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { type ComplianceOptions, createBench, runtimeCompliance } from '@flotilla/cri/compliance';
 import {
   startContainerd,
@@ -11,7 +11,7 @@ import {
   withContainerd,
   type Containerd,
 } from '@flotilla/runtime/test/support/containerd-bench';
-import { openPrivateRegistry } from '@flotilla/oci/test/support/image-bench';
+import { busyboxEntries, openPrivateRegistry, tarOf } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { openInheritableFiles } from '@flotilla/runtime/test/support/leaked-descriptors';
@@ -139,6 +139,48 @@ t.test('containerd gives pods the rights and the names that they ask for', withC
   });
   test.match(await outputOf(bench, 'filtered', { containers: filtered }), /^mkdir: .*Operation not permitted/);
 });
+
+t.test(
+  "a pod gets its image's user by name, files in an empty volume, and HEALTHCHECK",
+  withContainerd,
+  async (test) => {
+    const owner = { uid: 101, gid: 102 };
+    const layer = await tarOf([
+      ...busyboxEntries(),
+      { name: 'etc/passwd', text: 'web:x:101:102::/:/bin/sh\n' },
+      { name: 'etc/group', text: 'staff:x:50:\n' },
+      { name: 'data/', mode: 0o750, ...owner },
+      { name: 'data/seed', text: 'seed', mode: 0o640, ...owner },
+      { name: 'escape', type: 'symlink', linkname: containerd.directory },
+    ]);
+    const config = { Healthcheck: { Test: ['CMD-SHELL', 'cat /data/healthy'], Interval: 1e9 } };
+    const image = 'localhost/docker:1';
+    await containerd.importImage({ name: image, layers: [layer], config });
+    const bench = await openContainerdKubelet(test);
+    const annotations = {
+      [dockerAnnotations.user]: 'web:staff',
+      [dockerAnnotations.healthcheck]: '{}',
+      [dockerAnnotations.fillVolumes]: 'data,escape',
+    };
+    const names = ['data', 'escape'];
+    const script =
+      'echo $(id -u) $(id -g) $(stat -c "%a %u" /data /data/seed) $(cat /data/seed) $(ls /escape/); exec sleep 3600';
+    const volumeMounts = names.map((name) => ({ name, mountPath: `/${name}` }));
+    const containers = [container(image, { command: sh(script), volumeMounts })];
+    await bench.createPod(
+      'docker',
+      { containers, volumes: names.map((name) => ({ name, emptyDir: {} })) },
+      { annotations },
+    );
+    const warnings = async () =>
+      (await bench.client.resource(events).list({ namespace: 'default' })).items.filter(
+        ({ type }) => type === 'Warning',
+      );
+    test.match(await until(async () => (await warnings())[0]), { reason: 'Unhealthy', message: /healthy/ });
+    const log = await until(async () => (await bench.get('/containerLogs/default/docker/main')).text || undefined);
+    test.equal(log, '101 50 750 101 640 101 seed\n', "a symlink in the image does not lead to the host's files");
+  },
+);
 
 t.test('a link in the place of a subPath does not lead its mount elsewhere', withContainerd, async (test) => {
   const runtime = await compliance.open();

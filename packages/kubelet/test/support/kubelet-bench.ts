@@ -20,7 +20,11 @@ export interface KubeletBench {
   kubelet: Kubelet;
   /** Starts another kubelet on the same directory. */
   start(more?: Partial<KubeletOptions>): Promise<Kubelet>;
-  createPod(name: string, spec: Partial<PodSpec> & { readonly containers: readonly Container[] }): Promise<Pod>;
+  createPod(
+    name: string,
+    spec: Partial<PodSpec> & { readonly containers: readonly Container[] },
+    metadata?: Partial<Pod['metadata']>,
+  ): Promise<Pod>;
   pod(name: string): Promise<Pod | undefined>;
   /** Awaits a state of the pod. */
   podUntil(name: string, reached: (pod: Pod) => boolean | undefined): Promise<Pod>;
@@ -90,11 +94,11 @@ export async function openKubelet(t: Pick<Test, 'teardown'>, more: BenchOptions 
       bench.kubelet = await start(options);
       return bench.kubelet;
     },
-    createPod: (name, spec) =>
+    createPod: (name, spec, metadata) =>
       resource.create({
         apiVersion: 'v1',
         kind: 'Pod',
-        metadata: { name, namespace: 'default', labels: { app: name } },
+        metadata: { name, namespace: 'default', labels: { app: name }, ...metadata },
         spec: { nodeName: 'node-1', terminationGracePeriodSeconds: 60, ...spec } as PodSpec,
       }),
     pod: read,

@@ -51,7 +51,10 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
   const pins = await openSubPathPins(options.subPathDirectory, logger);
   const client = openCriClient(endpoint);
   const notices = createNoticeQueue();
-  const images = withImageImport(createImageService(client, options.registries ?? readRegistrySettings()), options);
+  const images = withImageImport(
+    createImageService(client, endpoint, options.registries ?? readRegistrySettings()),
+    options,
+  );
   const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, pins, tell: notices.tell });
   try {
     if (podCidr !== undefined) {

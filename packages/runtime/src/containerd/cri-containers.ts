@@ -15,6 +15,7 @@ import { StatusCode, isRpcError } from '@flotilla/wire';
 import { fitPodToContainers, limitPod } from '../pod-cgroup.ts';
 import { ContainerWatch } from './container-watch.ts';
 import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
+import { fillVolumes } from './ctr.ts';
 import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
 import { podCgroupOf } from './pod-cgroups.ts';
 import { stopSandbox } from './stop-sandbox.ts';
@@ -23,6 +24,8 @@ import { containerConfigToWire, containerFilterToWire, sandboxConfigToWire, sand
 
 export interface CriContainersOptions {
   readonly client: CriClient;
+  /** The address of containerd's socket. */
+  readonly endpoint: string;
   readonly images: ImageService;
   readonly pins: SubPathPins;
   readonly seccompDirectory: string;
@@ -125,6 +128,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
         throw new OperatingError('SANDBOX_NOT_READY', `the sandbox ${pod_sandbox_id} is not ready`);
       }
       mkdirSync(dirname(join(sandbox_config.log_directory, config.log_path)), { recursive: true });
+      await fillVolumes(options.endpoint, config);
       const place = { sandbox: sandbox_config, seccompDirectory, userFrom: await imageForUser(config) };
       const id = await pins.createWith(config.mounts, async (mounts) => {
         const request = {

@@ -3,9 +3,10 @@ import { OperatingError, codeOf, isRecord, messageOf, remoteAddressesOf, unlessA
 import type { ImageService } from '@flotilla/cri';
 import { type RegistrySettings, loopbackRemedy, parseImageName } from '@flotilla/oci';
 import { type CriClient, failed, failure } from './cri-client.ts';
+import { readHealthcheck } from './ctr.ts';
 import { filesystemFromWire, imageFromWire } from './from-wire.ts';
 
-export function createImageService(client: CriClient, registries: RegistrySettings): ImageService {
+export function createImageService(client: CriClient, endpoint: string, registries: RegistrySettings): ImageService {
   const { images } = client;
   return {
     async listImages({ filter }) {
@@ -15,10 +16,12 @@ export function createImageService(client: CriClient, registries: RegistrySettin
         images: answer.images.map(imageFromWire).map((one) => (one.id === pause ? { ...one, pinned: true } : one)),
       };
     },
-    async imageStatus({ image }) {
+    async imageStatus({ image, verbose }) {
       checkName(image.image);
       const { image: found } = await failed(images.ImageStatus({ image }), 'IMAGE_LIST_FAILED');
-      return found ? { image: imageFromWire(found) } : {};
+      if (!found) return {};
+      const status = imageFromWire(found);
+      return { image: verbose === true ? { ...status, healthcheck: await readHealthcheck(endpoint, status) } : status };
     },
     async pullImage({ image, auth, sandbox_config: sandbox }, { signal } = {}) {
       await checkRegistry(parseImageName(image.image).host, registries);

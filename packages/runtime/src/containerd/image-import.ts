@@ -8,8 +8,8 @@ import { pipeline } from 'node:stream/promises';
 import { type Clock, OperatingError, messageOf, sleep, unlessAborted } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { ImageService, SharedSource } from '@flotilla/cri';
-import { toolEnvironment } from '@flotilla/linux';
 import { formatImageName, openImageLibrary, parseImageName, writeArchive } from '@flotilla/oci';
+import { ctrEnvironment } from './ctr.ts';
 
 export interface ImageImportOptions {
   readonly endpoint: string;
@@ -64,8 +64,10 @@ export function withImageImport(images: ImageService, options: ImageImportOption
 
 /** @throws OperatingError `IMAGE_PULL_FAILED` */
 async function runImport(archive: AsyncIterable<Buffer>, endpoint: string): Promise<void> {
-  const args = ['--address', endpoint.replace(/^unix:\/\//, ''), '--namespace', 'k8s.io', 'images', 'import', '-'];
-  const child = spawn('ctr', args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'pipe'] });
+  const child = spawn('ctr', ['images', 'import', '-'], {
+    env: ctrEnvironment(endpoint),
+    stdio: ['pipe', 'ignore', 'pipe'],
+  });
   const [ending, errors] = await Promise.allSettled([
     once(child, 'close'),
     text(child.stderr),

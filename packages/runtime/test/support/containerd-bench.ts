@@ -11,7 +11,14 @@ import { silentLogger, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { cgroupOf, childCgroup, removeCgroup, removeTree } from '@flotilla/linux';
 import { openContainerdRuntime } from '@flotilla/runtime';
-import { type LayerEntry, buildImage, busyboxEntries, copyImage } from '@flotilla/oci/test/support/image-bench';
+import {
+  type LayerEntry,
+  type RawImage,
+  buildImage,
+  busyboxEntries,
+  copyImage,
+  writeImageArchive,
+} from '@flotilla/oci/test/support/image-bench';
 
 const plugins = '/usr/lib/cni';
 const needed = ['/usr/bin/containerd', '/usr/sbin/runc', `${plugins}/ptp`, '/usr/bin/umoci', '/usr/bin/skopeo'];
@@ -49,6 +56,7 @@ export interface Containerd {
   open(): Promise<NodeRuntime>;
   /** Returns the name of a new image that runs as this user. The image knows `web`, whose number is 101. */
   importImageOf(user: string): Promise<string>;
+  importImage(image: RawImage): Promise<void>;
   /** Ends containerd as a crash does, and starts it again. */
   restart(): void;
   /** Ends everything. */
@@ -117,6 +125,11 @@ export async function startContainerd(): Promise<Containerd> {
       await copyImage(image, `oci-archive:${file}:${name}`);
       execFileSync('ctr', [...ctr, 'images', 'import', file]);
       return name;
+    },
+    async importImage(image) {
+      const file = join(directory, 'raw.tar');
+      await writeImageArchive(file, [image]);
+      execFileSync('ctr', [...ctr, 'images', 'import', file]);
     },
     restart() {
       const pid = readFileSync(join(directory, 'pid'), 'utf8').trim();

@@ -44,7 +44,7 @@ const syscalls: readonly Syscall[] = [
 export function initArguments(steps: readonly Step[]): string[] {
   const uses = (subroutine: string): boolean => steps.some(([name]) => name === subroutine);
   const script = [
-    uses('enter_root') ? scripts.mounts : '',
+    uses('enter_root') || uses('fill_volume') ? scripts.mounts : '',
     uses('fill_volume') ? scripts.fill : '',
     uses('continue_on_terminal') ? scripts.terminal : '',
     scripts.process,

@@ -1,0 +1,62 @@
+/**
+ * Reads from an image what CRI does not tell, with containerd's own command `ctr`. Only pods that ask for Docker's treatment of their image
+ * need it.
+ */
+import { readdirSync, realpathSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { OperatingError, messageOf } from '@flotilla/base';
+import { readScript, runProgram } from '@flotilla/base/child-process';
+import type { ContainerConfig, Image } from '@flotilla/cri';
+import { toolEnvironment } from '@flotilla/linux';
+import { parseImageConfig } from '@flotilla/oci';
+import { type Step, initArguments } from '../sandbox/init/init.ts';
+
+const withImageScript = readScript(new URL('./with-image.sh', import.meta.url));
+
+export function ctrEnvironment(endpoint: string): NodeJS.ProcessEnv {
+  return {
+    ...toolEnvironment(),
+    CONTAINERD_ADDRESS: endpoint.replace(/^unix:\/\//, ''),
+    CONTAINERD_NAMESPACE: 'k8s.io',
+  };
+}
+
+/** An image's ID is the digest of its config. @throws OperatingError `IMAGE_PULL_FAILED` */
+export async function readHealthcheck(endpoint: string, { id }: Image): Promise<Image['healthcheck']> {
+  const failure = { code: 'IMAGE_PULL_FAILED', what: "read the image's HEALTHCHECK" };
+  return parseImageConfig(Buffer.from(await run(endpoint, ['ctr', 'content', 'get', id], failure))).healthcheck;
+}
+
+/** Fills the container's empty volumes that ask for it, with the sandbox runtime's own step. @throws OperatingError `INVALID_CONTAINER` */
+export async function fillVolumes(endpoint: string, { image, mounts }: ContainerConfig): Promise<void> {
+  const steps = mounts
+    .filter((mount) => mount.fills_from_image === true && mayBeEmpty(mount.host_path))
+    // A subPath is resolved already. If it has a symlink now, a container put it there, and the step fails.
+    .map(({ host_path: source, container_path: path, is_sub_path: isSubPath }): Step => [
+      'fill_volume',
+      isSubPath === true ? source : realpathSync(source),
+      join('/', path),
+    ]);
+  if (steps.length === 0) return;
+  const perl = ['perl', ...initArguments([['mount_root', '.', ''], ...steps])];
+  const argv = ['unshare', '--mount', '--propagation=private', 'sh', '-c', withImageScript, 'sh', image.image, ...perl];
+  await run(endpoint, argv, { code: 'INVALID_CONTAINER', what: 'fill a volume from the image' });
+}
+
+/** Spares most starts the mount of the image. The step itself decides, and knows the two names that do not count. */
+function mayBeEmpty(path: string): boolean {
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return false;
+  const names = readdirSync(path);
+  return names.includes('.flotilla-filling') || names.every((name) => name === 'lost+found');
+}
+
+async function run(
+  endpoint: string,
+  argv: readonly string[],
+  { code, what }: { readonly code: string; readonly what: string },
+): Promise<string> {
+  const result = await runProgram(argv, { env: ctrEnvironment(endpoint) }).catch(messageOf);
+  if (typeof result !== 'string' && result.code === 0) return result.stdout;
+  const reason = typeof result === 'string' ? result : result.stderr.trim();
+  throw new OperatingError(code, `failed to ${what} with ctr, which comes with containerd: ${reason}`);
+}
