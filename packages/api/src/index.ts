@@ -308,9 +308,11 @@ export {
   localProvisioner,
   nodeVolumesPath,
   provisionedByAnnotation,
+  everyNode,
   removedVolumesAnnotation,
   volumeDirectoryName,
   volumeNodeLabel,
+  volumePerNodeAnnotation,
 } from './volume/local-provisioner.ts';
 export {
   bindCompletedAnnotation,

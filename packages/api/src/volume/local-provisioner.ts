@@ -9,6 +9,10 @@ export const provisionedByAnnotation = 'pv.kubernetes.io/provisioned-by';
 export const nodeVolumesPath = '/run/flotilla/volumes';
 /** The label of a PersistentVolume that is a directory of one node. Its value is the node's `kubernetes.io/hostname`. */
 export const volumeNodeLabel = 'flotilla.dev/volume-node';
+/** The value of that label for a volume that is another directory on each node. No node can have this name. */
+export const everyNode = 'Every_Node';
+/** A claim asks for such a volume with the value `true`. Its pods may then move, and find other files there, as in Swarm. */
+export const volumePerNodeAnnotation = 'flotilla.dev/volume-per-node';
 /**
  * A node that keeps volumes has this annotation. It lists, separated by commas, the PersistentVolumes whose directories the node has
  * removed: a node may not write PersistentVolumes.

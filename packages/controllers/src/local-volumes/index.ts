@@ -9,6 +9,7 @@ import {
   addonProblem,
   addonSettings,
   configMaps,
+  everyNode,
   isBound,
   isReclaimable,
   localProvisioner,
@@ -45,9 +46,8 @@ export const localVolumeProvisioner: ControllerDefinition = {
     if (!localVolumes) return nothingToDo;
     const place = localVolumes === 'nodes' ? selectedNode(caches) : sharedMachine(localVolumes);
     enqueueOn(nodes, (node) =>
-      caches
-        .of(persistentVolumes)
-        .find(reclaimableByNode, hostnameOf(node))
+      [hostnameOf(node), everyNode]
+        .flatMap((name) => caches.of(persistentVolumes).find(reclaimableByNode, name))
         .map((volume) => `volume ${keyOf(volume)}`),
     );
     enqueueOn(persistentVolumeClaims, (claim) => [`claim ${keyOf(claim)}`]);

@@ -5,12 +5,14 @@ import {
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  everyNode,
   nodeVolumesPath,
   nodes,
   removedVolumesAnnotation,
   selectedNodeAnnotation,
   volumeDirectoryName,
   volumeNodeLabel,
+  volumePerNodeAnnotation,
 } from '@flotilla/api';
 import type { Caches } from '../caches/caches.ts';
 import type { LocalVolumes } from '../framework/settings.ts';
@@ -62,9 +64,15 @@ export function selectedNode(caches: Caches): VolumePlace {
       if (node?.metadata.annotations?.[removedVolumesAnnotation] === undefined) {
         throw new Error(`the kubelet of node ${name} keeps no volumes`);
       }
-      const matchExpressions = [{ key: hostnameLabel, operator: 'In', values: [hostnameOf(node)] }];
+      const isPerNode = metadata.annotations?.[volumePerNodeAnnotation] === 'true';
+      const matchExpressions = [
+        {
+          key: hostnameLabel,
+          ...(isPerNode ? { operator: 'Exists' } : { operator: 'In', values: [hostnameOf(node)] }),
+        },
+      ];
       return {
-        labels: { [volumeNodeLabel]: hostnameOf(node) },
+        labels: { [volumeNodeLabel]: isPerNode ? everyNode : hostnameOf(node) },
         source: {
           local: { path: `${nodeVolumesPath}/${directoryName}` },
           nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } },
@@ -72,11 +80,13 @@ export function selectedNode(caches: Caches): VolumePlace {
       };
     },
     async remove({ metadata }) {
-      const node = caches
+      const place = metadata.labels?.[volumeNodeLabel];
+      const removedOn = (node: Node) => node.metadata.annotations?.[removedVolumesAnnotation]?.split(',');
+      return caches
         .of(nodes)
         .list()
-        .find((one) => hostnameOf(one) === metadata.labels?.[volumeNodeLabel]);
-      return !node || (node.metadata.annotations?.[removedVolumesAnnotation] ?? '').split(',').includes(metadata.name);
+        .filter((node) => (place === everyNode ? removedOn(node) : hostnameOf(node) === place))
+        .every((node) => removedOn(node)?.includes(metadata.name));
     },
   };
 }

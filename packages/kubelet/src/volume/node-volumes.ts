@@ -6,6 +6,7 @@ import { chmodSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync } fro
 import { dirname, join } from 'node:path';
 import {
   type Node,
+  everyNode,
   isReclaimable,
   nodeVolumesPath,
   nodes,
@@ -33,7 +34,7 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
   const { client, nodeName, directory, clock, logger } = options;
   linkDirectory(directory);
   const informer = createInformer(client, persistentVolumes, {
-    labelSelector: `${volumeNodeLabel}=${nodeName}`,
+    labelSelector: `${volumeNodeLabel} in (${nodeName},${everyNode})`,
     clock,
     logger,
   });
