@@ -26,7 +26,7 @@ export { catalog, loadComponent, planComponents } from './plan/catalog.ts';
 export type { CatalogEntry } from './plan/entry.ts';
 export type { ComponentPlan } from './plan/planning.ts';
 export type { ClusterSpec } from './spec.ts';
-export { isServer } from './state/machine-record.ts';
+export { isServer, readMachineRecord } from './state/machine-record.ts';
 export { processIdentity } from './state/process-identity.ts';
 export {
   type RunningCluster,

@@ -62,7 +62,7 @@ export const controllersOptions = {
   'reserved-node-ports': {
     kind: 'list',
     default: [],
-    help: 'Ports that --node-load-balancers gives to no Service, such as 6443/TCP',
+    help: 'Ports of the nodes, or of 127.0.0.1 on a local cluster, that no load balancer gets, such as 6443/TCP',
     placeholder: 'PORT/PROTOCOL,…',
   },
   'cluster-cidr': {

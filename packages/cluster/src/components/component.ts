@@ -81,6 +81,8 @@ export interface Outputs {
 export interface NamespacesOutput {
   /** The init process of the cluster namespaces. */
   readonly pid: number;
+  /** Whether the nodes can write rules of nftables. */
+  readonly hasNftables: boolean;
   /** Socket of the HTTP CONNECT proxy through which kubelets reach image registries. */
   readonly registryProxy: string;
   /** Arguments of `nsenter` for the network between the nodes. */

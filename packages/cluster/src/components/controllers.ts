@@ -85,7 +85,7 @@ export const controllers: Daemon<typeof table> = {
 function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud'] {
   if (flags['node-load-balancers']) return nodePortsCloud(flags['reserved-node-ports']);
   const range = flags['load-balancer-range'];
-  return range === undefined ? undefined : localCloud(range);
+  return range === undefined ? undefined : localCloud(range, flags['reserved-node-ports']);
 }
 
 function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {

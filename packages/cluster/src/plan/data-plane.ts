@@ -17,6 +17,7 @@ import {
   kubeconfigOf,
   monitoringOptions,
   nodeCredential,
+  portsOf,
 } from './planning.ts';
 
 /** The path that the manifests of CSI drivers name. It must be the same on every node, which the state directory is not. */
@@ -43,10 +44,8 @@ export function hostProxyOptions({ machine }: PlanInput): OptionsOf<typeof proxy
 }
 
 export function hostControllersOptions({ machine }: PlanInput): OptionsOf<typeof controllers> {
-  const { server, worker } = machine;
-  const own = [server?.apiServer?.port, server?.member?.clientPort, server?.member?.peerPort, worker?.kubeletPort];
   const reserved = [
-    ...own.flatMap((port) => (port === undefined ? [] : `${port}/TCP`)),
+    ...portsOf(machine),
     ...nodePorts('server').map(({ port, protocol }) => `${port}/${protocol.toUpperCase()}`),
   ];
   return { 'node-load-balancers': true, 'reserved-node-ports': reserved, 'node-volumes': true };

@@ -123,6 +123,18 @@ export function monitoringOptions(
 export const sharedCertificate = 'shared';
 export const tokenFile = ({ state }: ClusterInput): string => join(state.pki, 'tokens.csv');
 
+/** The ports of the machine's components, such as `6443/TCP`. No load balancer gets them. */
+export function portsOf({ gateway: role, server, worker }: Machine): readonly string[] {
+  const ports = [
+    role?.apiPort,
+    server?.apiServer?.port,
+    server?.member?.clientPort,
+    server?.member?.peerPort,
+    worker?.kubeletPort,
+  ];
+  return ports.flatMap((port) => (port === undefined ? [] : `${port}/TCP`));
+}
+
 export function gatewayOf({ machines }: ClusterSpec): Machine | undefined {
   return machines.find((machine) => machine.gateway);
 }

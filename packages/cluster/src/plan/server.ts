@@ -21,6 +21,7 @@ import {
   kubeconfigOf,
   memberUrl,
   monitoringOptions,
+  portsOf,
   serverClient,
   sharedCertificate,
   storeEndpoints,
@@ -223,6 +224,7 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
     'pod-eviction-seconds': spec.timings.podEvictionSeconds,
     ...(spec.network.podCidr !== undefined && { 'cluster-cidr': [spec.network.podCidr] }),
     'load-balancer-range': spec.network.loadBalancerCidr,
+    'reserved-node-ports': spec.machines.flatMap(portsOf),
     'local-volume-directory': spec.runtime && !machine.host ? state.volumes : undefined,
     'root-ca-file': authority.certificate,
     ...(spec.authentication === 'certificates' && {
@@ -239,7 +241,7 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
 export const composeIdentity: Identity = { id: 'compose', user: 'flotilla:compose' };
 
 export function planCompose(input: PlanInput): readonly Planned<ComposeOptions>[] {
-  const { spec, machine } = input;
+  const { spec, machine, outputs } = input;
   if (!(machine.gateway ?? (machine.host && machine.server))) return [];
   const options: ComposeOptions = {
     kubeconfig: kubeconfigOf(input, composeIdentity),
@@ -249,6 +251,7 @@ export function planCompose(input: PlanInput): readonly Planned<ComposeOptions>[
     host: machine.gateway && {
       address: loopback,
       gateway: spec.runtime?.type === 'sandbox' ? gateway.host : undefined,
+      hasNftables: outputs.namespaces?.hasNftables ?? false,
     },
   };
   return [{ options, waitsFor: ['admin', 'apiserver', 'api-load-balancer'] }];

@@ -15,19 +15,23 @@ const instances: Instances = {
 
 /**
  * @param loadBalancerRange a CIDR of this machine's addresses, such as `127.12.0.0/16`
+ * @param reservedPorts ports of 127.0.0.1 that no Service gets, such as `6443/TCP`
  * @throws OperatingError `INVALID_OPTIONS` if that is not an IPv4 CIDR.
  */
-export function localCloud(loadBalancerRange: string): CloudProvider {
+export function localCloud(loadBalancerRange: string, reservedPorts: readonly string[] = []): CloudProvider {
   const range = parseIpv4Range(loadBalancerRange);
   if (!range) throw new OperatingError('INVALID_OPTIONS', `"${loadBalancerRange}" is not an IPv4 CIDR`);
-  return { instances, loadBalancers: (cluster) => withLocalhost(localLoadBalancers(range, cluster.services), cluster) };
+  return {
+    instances,
+    loadBalancers: (cluster) => withLocalhost(localLoadBalancers(range, cluster.services), cluster, reservedPorts),
+  };
 }
 
 /** All Services with this `loadBalancerIP` share it, each with ports of its own. */
 const localhost = '127.0.0.1';
 
-function withLocalhost(own: LoadBalancers, cluster: ClusterView): LoadBalancers {
-  const shared = sharedAddressBalancers(cluster, { reservedPorts: [], ipMode: 'VIP', addressesOf: () => [localhost] });
+function withLocalhost(own: LoadBalancers, cluster: ClusterView, reservedPorts: readonly string[]): LoadBalancers {
+  const shared = sharedAddressBalancers(cluster, { reservedPorts, ipMode: 'VIP', addressesOf: () => [localhost] });
   return {
     list: async (signal) => [...(await own.list(signal)), ...(await shared.list(signal))],
     async ensure(service, nodes, signal) {

@@ -58,6 +58,17 @@ t.test('a service that asks for another address gets it, if the address is in th
   await cluster.close();
 });
 
+t.test("127.0.0.1 is shared, but not a port of the cluster's own, nor another Service's", async (t) => {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.close());
+  await cluster.startControllers({ cloud: localCloud('127.12.0.0/16', ['6443/TCP']) });
+  for (const [name, port] of Object.entries({ web: 80, other: 81, rival: 80, api: 6443 })) {
+    await create(cluster, name, { loadBalancerIP: '127.0.0.1', ports: [{ port }] });
+    await cluster.run(500);
+  }
+  t.same(await addresses(cluster), { web: '127.0.0.1', other: '127.0.0.1', rival: undefined, api: undefined });
+});
+
 t.test('without a range load balancers are left to others', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();

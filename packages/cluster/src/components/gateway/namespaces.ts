@@ -62,10 +62,11 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
       endings.unshift(() => toRegistries.close());
       replaceFile(state.egress, egressSelectorConfiguration(toKubelets.socketPath));
       endings.unshift(await relayHostDns(namespaces, { resolverFile: state.resolver, clock, logger }));
-      const { limitation } = await connecting;
+      const { limitation, hasNftables } = await connecting;
       const enterNode = (name: string) => enterNetwork({ identity, network: nodeNetwork(identity.pid, name) });
       const output = {
         pid: identity.pid,
+        hasNftables,
         registryProxy: toRegistries.socketPath,
         enterGateway: enterNetwork({ identity, network: namespaces.network }),
         enterNode: Object.fromEntries(network.nodes.map(({ name }) => [name, enterNode(name)])),
@@ -125,21 +126,25 @@ async function connectPods(
   namespaces: OwnedNamespaces,
   { network, loadBalancerCidr }: NamespacesOptions,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-): Promise<{ readonly close?: EndStep; readonly limitation?: string }> {
-  const [egress] = await Promise.all([
+): Promise<{ readonly close?: EndStep; readonly limitation?: string; readonly hasNftables: boolean }> {
+  const [egress, isRouted] = await Promise.all([
     startEgress({ gateway: gatewayOf(namespaces), clusterRanges: rangesOf(network), clock, logger }).catch(messageOf),
     loadBalancerCidr &&
-      routeLoadBalancers(namespaces, network.nodes, loadBalancerCidr).catch((error: unknown) =>
-        logger.warn("pods can't reach load balancers at their external IPs", { reason: messageOf(error) }),
+      routeLoadBalancers(namespaces, network.nodes, loadBalancerCidr).then(
+        () => true,
+        (error: unknown) =>
+          logger.warn("pods can't reach load balancers at their external IPs", { reason: messageOf(error) }),
       ),
   ]);
+  const hasNftables = isRouted === true;
   if (typeof egress === 'string') {
     return {
+      hasNftables,
       limitation: `they reach nothing outside of the cluster (${egress}): install the packages nftables and slirp4netns`,
     };
   }
   const limitation = "they can't ping hosts outside of the cluster: for that, install slirp4netns";
-  return { close: () => egress.close(), ...(egress.provider === 'built-in' && { limitation }) };
+  return { hasNftables, close: () => egress.close(), ...(egress.provider === 'built-in' && { limitation }) };
 }
 
 function rangesOf({ serviceRange, nodes, ipv6 }: SandboxNetwork): readonly string[] {
