@@ -10,7 +10,7 @@ services:
     configs: [{ source: nginx, target: /etc/nginx/nginx.conf }]
     networks: [front]
     depends_on:
-      web: { condition: service_healthy, restart: true }
+      web: { condition: service_healthy }
 
   web:
     build: web

@@ -93,7 +93,7 @@ export async function startStack(t: Test) {
       client: server.client(),
       identity: 'compose',
       leaseTtlSeconds: 1_000_000,
-      host: { address: '127.0.0.1' },
+      host: { address: '127.0.0.1', hasNftables: true },
       clock,
     });
   let controller = start();

@@ -168,6 +168,28 @@ await t.test("it takes nobody's objects or ports, says why, and mends its own", 
   stack.server.intercept = () => undefined;
 });
 
+await t.test('a write of a deposed leader is refused', async (t) => {
+  const stack = await startStack(t);
+  let release: (() => void) | undefined;
+  stack.server.intercept = ({ verb, ref }) =>
+    verb === 'create' && ref.resource === 'deployments' && !release
+      ? new Promise<void>((resolve) => (release = resolve))
+      : undefined;
+  await stack.write('web', { task: { image: 'web:1' } });
+  await stack.run(2);
+  t.ok(release, 'its Deployment is on the way');
+  stack.server.elections.deposeLeader('flotilla-compose');
+  await stack.write('web', { task: { image: 'web:2' }, mode: 'global' });
+  const created: string[] = [];
+  stack.server.interceptAnswer = ({ verb, ref }) => void (verb === 'create' && created.push(ref.resource));
+  release?.();
+  await stack.until('web', { phase: 'Ready' });
+  t.same(
+    created.filter((resource) => /^(deployments|daemonsets)$/.test(resource)),
+    ['daemonsets'],
+  );
+});
+
 await t.test('plain manifests are valid, and what they lose is named', async (t) => {
   const { client } = await startStack(t);
   const service: StackService = {

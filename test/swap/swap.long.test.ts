@@ -5,6 +5,7 @@ import { controlPlaneMissing } from '../control-plane/control-plane.ts';
 import { skipWithout } from '../tools/programs.ts';
 import { allCells, ciCells } from './cells.ts';
 import { forbiddenRequests, startMixedCluster } from './cluster.ts';
+import { runConverted } from './converted.ts';
 import { takeTurns } from './leases.ts';
 import { move } from './moving.ts';
 import { checkStreams } from './streams.ts';
@@ -32,6 +33,7 @@ for (const [name, cell] of Object.entries(isFull ? allCells : ciCells)) {
 if (isFull) {
   void t.test('leases-on-real', { skip }, (t) => takeTurns(t, 'real'));
   void t.test('leases-on-ours', { skip }, (t) => takeTurns(t, 'flotilla'));
+  void t.test('converted', { skip: skip || skipWithout('add-ons') }, runConverted);
   void t.test('move-in', { skip }, (t) => move(t, 'in'));
   void t.test('move-out', { skip }, (t) => move(t, 'out'));
 }

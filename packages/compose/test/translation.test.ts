@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { loadProject, translate } from '@flotilla/compose/project';
 
-function translated(t: Test, text: string, { files = {}, sharesFiles = true } = {}) {
+function translated(t: Test, text: string, { files = {}, sharesFiles = true, node = '' } = {}) {
   const cwd = t.testdir(files);
   writeFileSync(join(cwd, 'compose.yaml'), text);
   const project = loadProject({ cwd, env: { TOKEN: 'secret' }, name: 'shop', warn: (message) => t.fail(message) });
-  const translation = translate(project, { sharesFiles });
+  const translation = translate(project, { sharesFiles, node: node || undefined });
   const warnings = translation.warnings.map((warning) => warning.replace(/^.*?compose.yaml:/, ''));
   return { ...translation, warnings, cwd, spec: translation.services.get('web')?.spec };
 }
@@ -40,6 +40,7 @@ services:
     networks: [back]
   my_db: {image: i, container_name: database, networks: {back: {aliases: [db.local]}}}
 networks: {back: {internal: true}}`,
+    { sharesFiles: false },
   );
   const db = services.get('my_db');
   t.same([...services.keys()], ['my_db', 'web'], 'dependencies come first');
@@ -141,3 +142,62 @@ await t.test("a bind mount is this machine's path, or a copy for other machines"
   t.same(remote.directories, []);
   t.throws(() => translated(t, web('volumes: [{type: bind, source: absent, target: /a}]')), /absent does not exist/);
 });
+
+await t.test('`deploy` becomes the mode, placement, resources and update policy', async (t) => {
+  const deploy = `deploy: {mode: replicated-job, replicas: 3, endpoint_mode: dnsrr,
+    placement: {constraints: [node.labels.disk == ssd], preferences: [{spread: node.labels.zone}], max_replicas_per_node: 1},
+    resources: {limits: {cpus: "0.5"}, reservations: {memory: 1m}},
+    update_config: {order: start-first, parallelism: 2, failure_action: rollback}, rollback_config: {delay: 1s}}`;
+  t.hasStrict(translated(t, web(deploy)).spec, {
+    mode: 'replicated-job',
+    replicas: 3,
+    endpointMode: 'dnsrr',
+    task: {
+      drains: true,
+      placement: { constraints: ['node.labels.disk == ssd'], spread: ['node.labels.zone'], maxReplicasPerNode: 1 },
+      limits: { cpus: 0.5 },
+      reservations: { memoryBytes: 1_048_576 },
+    },
+    update: { order: 'start-first', parallelism: 2, failureAction: 'rollback' },
+    rollback: { delaySeconds: 1 },
+  });
+});
+
+await t.test('an address that is not served is named', async (t) => {
+  const { spec, warnings } = translated(t, web('ports: ["192.0.2.1:1:1", "0.0.0.0:2:2", "[::1]:3:3"]'));
+  t.same(
+    spec?.ports?.map(({ hostIP }) => hostIP),
+    [undefined, undefined, '127.0.0.1'],
+  );
+  t.match(warnings, [/192.0.2.1 is not served: the port answers at 127.0.0.1/, /0.0.0.0 is not/, /::1 is not/]);
+});
+
+await t.test(
+  "a service that needs this machine's files or addresses runs on it, with those that share its volumes",
+  async (t) => {
+    const { services, directories, objects, cwd } = translated(
+      t,
+      `
+services:
+  far: {image: i, volumes: ["b:/b"]}
+  near: {image: i, volumes: ["a:/a", "b:/b"]}
+  writer: {image: i, volumes: ["./out:/out", "a:/a"]}
+  private: {image: i, ports: ["127.0.0.1:80:80"]}
+  reader: {image: i, volumes: ["./file:/file:ro"], ports: ["80:80"]}
+  agent: {image: i, volumes: ["c:/c"], ports: ["127.0.0.1:81:80"], deploy: {mode: global}}
+volumes: {a: , b: , c: }`,
+      { files: { file: 'text' }, sharesFiles: false, node: 'here' },
+    );
+    const pinned = [...services].filter(
+      ([, { spec }]) => spec.task.placement?.constraints?.[0] === 'node.hostname==here',
+    );
+    t.same(pinned.map(([name]) => name).toSorted(), ['far', 'near', 'private', 'writer']);
+    t.same(directories, [join(cwd, 'out')]);
+    const perNode = objects.filter(({ metadata }) => metadata.annotations?.['flotilla.dev/volume-per-node']);
+    t.same(
+      perNode.map(({ metadata }) => metadata.name),
+      ['c'],
+      'a global service has its volume on each node',
+    );
+  },
+);

@@ -1,6 +1,7 @@
 /** `flotilla compose` as an ordinary user, on the cluster that `flotilla up` starts without a config. */
 import t from 'tap';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { plainUid } from '@flotilla/runtime/test/support/other-users';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { skipWithout } from '../../tools/programs.ts';
 import { startCluster } from '../support/cluster.ts';
@@ -14,7 +15,7 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   await loadBusybox(cluster);
   await t.test('a project in the background', (t) => testShop(t, cluster));
   await t.test('up in the foreground', (t) => testAttached(t, cluster));
-  if (sized({ small: true, full: false })) return;
+  if (!isFullSize) return;
 
   await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));
   await t.test('scaling, orphans, rebuilds, restarts and a rollback', (t) => testUpdates(t, cluster));
@@ -28,3 +29,12 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
     testGuestbook(t, cluster),
   );
 });
+
+if (isFullSize) {
+  const skip = whereAllowed.skip || missingTools('kubectl', 'busybox');
+  await t.test('a user without subordinate ids', { skip }, async (t) => {
+    const cluster = await startCluster(t, { isDefault: true, uid: Number(plainUid) });
+    await loadBusybox(cluster);
+    await testShop(t, cluster);
+  });
+}

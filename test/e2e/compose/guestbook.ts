@@ -3,11 +3,12 @@ import { readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
+import { serviceLabel } from '@flotilla/compose';
 import { type LayerEntry, type RawImage, busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { programPath } from '../../tools/programs.ts';
 import type { Cluster } from '../support/cluster.ts';
-import { tryFetchText } from '../support/objects.ts';
+import { kubectlOutput, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 import { filesBelow, postgresEntries, programEntries } from '../workloads/program-entries.ts';
 import { loadImages, openProject } from './project.ts';
@@ -101,6 +102,13 @@ export async function testGuestbook(t: Test, cluster: Cluster): Promise<void> {
   t.match(posted.headers.get('server'), /^nginx/);
   t.match(await posted.json(), { entries: ['hello'], visits: Number });
   t.match(await project.output('logs migrate'), /^migrate-1 +\| migrated$/m);
+
+  const proxy = await project.output('ps -q proxy');
+  await kubectlOutput(cluster, 'delete', 'pod', '-n', 'guestbook', '-l', `${serviceLabel}=web`);
+  await until('nginx reaches the pod that replaces a lost one', async () =>
+    (await tryFetchText(url)).includes('hello'),
+  );
+  t.equal(await project.output('ps -q proxy'), proxy);
 
   await project.output('down');
   await up();

@@ -1,8 +1,9 @@
-/** Swarm's commands on three machines. `test/e2e/workloads/swarm.ts` has the rest of them, on one. */
+/** Swarm's commands and `flotilla compose` on three machines. `test/e2e/workloads/swarm.ts` has the rest of them, on one. */
 import type { Test } from 'tap';
 import { openHosts } from '../../hosts/hosts.ts';
 import { dockerAt } from '../support/docker.ts';
 import { webImage, writeWebImage } from '../workloads/web-image.ts';
+import { testCompose } from './compose.ts';
 import { startHttpLoad } from './http-load.ts';
 import { eventually, printedJoinString, startMachine } from './machines.ts';
 import { webPort } from './web-workload.ts';
@@ -39,11 +40,16 @@ export async function testSwarm(t: Test): Promise<void> {
       );
     });
 
+  await t.test('a compose project', (t) => testCompose(t, all));
+
   await t.test('a published port answers on every node', async (t) => {
+    await docker('network create -d overlay shop');
     await docker(
-      `service create --name web -e PAGE=1 -p ${webPort}:80 --update-order start-first --update-failure-action rollback ${webImage}`,
+      `service create --name web --network shop --mount source=data,target=/data -e PAGE=1 -p ${webPort}:80 --update-order start-first --update-failure-action rollback ${webImage}`,
     );
-    await docker(`service create -d --name agent --mode global --constraint node.role==worker ${webImage}`);
+    await docker(
+      `service create -d --name agent --mode global --mount source=data,target=/data --constraint node.role==worker ${webImage}`,
+    );
     await untilOn('agent', /^bc$/);
     for (const host of all) t.equal(await pageAt(host), '1');
     t.equal(
@@ -54,6 +60,12 @@ export async function testSwarm(t: Test): Promise<void> {
   });
 
   await t.test('a rolling update loses no request, and neither does a bad one, which rolls back', async (t) => {
+    // Like nginx, it looks the name up once.
+    const client = `trap exit TERM; touch /tmp/healthy; until at=$(wget -O /dev/null web 2>&1 | busybox grep -o '[0-9.]*:80'); do sleep 1; done
+      while :; do wget -qO- $at || echo lost; sleep 0.2; done`;
+    await docker(`service create --name client --network shop --constraint node.hostname==a ${webImage} sh -c`, client);
+    const answers = async () => new Set((await docker('service logs --raw client')).split('\n'));
+    await eventually('the client is served', async () => (await answers()).has('1'));
     const load = startHttpLoad(hosts, { addresses: all.map(({ address }) => address), timeoutMs: 30_000 });
     await docker('service update --env-add PAGE=2 web');
     t.equal(await pageAt(c), '2');
@@ -65,6 +77,8 @@ export async function testSwarm(t: Test): Promise<void> {
     await load.stop();
     t.same(load.failures, [], `of ${load.requests()} requests`);
     t.equal(await pageAt(b), '2');
+    t.same([...(await answers())], ['1', '2'], 'nor one to the virtual IP');
+    await docker('service rm client');
   });
 
   await t.test('the tasks of a drained node move, and so do those of a dead one', async (t) => {

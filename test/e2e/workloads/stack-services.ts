@@ -103,6 +103,17 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
     );
   });
 
+  await t.test("a name's address outlives the pod, and a replica finds itself by its own name", async (t) => {
+    const addressOf = async (from: string, name: string) =>
+      /\(([\d.]+):80\)/.exec(await sh(from, `busybox wget -O /dev/null ${name} 2>&1`))?.[1];
+    const address = await addressOf('front', 'app');
+    const podAddress = await sh('app', 'busybox hostname -i');
+    t.not(address, podAddress);
+    t.same([await addressOf('app', 'app'), await addressOf('front', 'tasks.app')], [podAddress, podAddress]);
+    await kubectlOutput(cluster, 'delete', 'pod', '-l', `${serviceLabel}=app`);
+    await until('the address answers again', async () => (await sh('front', `wget -qO- ${address}`)) === 'app', 200);
+  });
+
   await t.test('published ports answer on this machine', async (t) => {
     for (const name of ['app', 'front']) {
       const port = (await statusOf(name)).ports?.[0]?.published;

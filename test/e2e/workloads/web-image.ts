@@ -22,11 +22,13 @@ const files: readonly LayerEntry[] = [
 
 /**
  * Writes an archive for `flotilla image load`, and returns its path. The server answers on port 80 with `$PAGE`. It is healthy while
- * /tmp/healthy exists, which it creates unless `$SICK` is set.
+ * /tmp/healthy exists, which it creates unless `$SICK` is set. At SIGTERM it finishes the requests that it has accepted.
  */
 export async function writeWebImage(directory: string): Promise<string> {
-  const script =
-    'echo "$PAGE" > /tmp/index.html; echo serving; trap exit TERM; httpd -h /tmp; test -n "$SICK" || touch /tmp/healthy; sleep 9999 & wait';
+  // Port 80, in the state ESTABLISHED.
+  const isBusy = 'busybox grep -qs ":0050 [0-9A-F:]* 01 " /proc/net/tcp /proc/net/tcp6';
+  const script = `echo "$PAGE" > /tmp/index.html; echo serving; trap 'while ${isBusy}; do sleep 0.1; done; exit' TERM
+    httpd -h /tmp; test -n "$SICK" || touch /tmp/healthy; sleep 9999 & wait`;
   const config = {
     Cmd: ['sh', '-c', script],
     Healthcheck: { Test: ['CMD-SHELL', 'test -e /tmp/healthy'], Interval: 2e9 },

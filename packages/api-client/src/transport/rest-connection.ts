@@ -103,7 +103,11 @@ export async function readText(server: string, response: http.IncomingMessage): 
 }
 
 /** The body line by line, without empty lines. Leaving the loop closes the connection. */
-export async function* readLines(server: string, response: http.IncomingMessage): AsyncGenerator<string, void> {
+export async function* readLines(
+  server: string,
+  response: http.IncomingMessage,
+  { yieldsUnterminated = false } = {},
+): AsyncGenerator<string, void> {
   response.setEncoding('utf8');
   let rest = '';
   try {
@@ -112,6 +116,7 @@ export async function* readLines(server: string, response: http.IncomingMessage)
       rest = lines.pop() ?? '';
       for (const line of lines) if (line.trim() !== '') yield line;
     }
+    if (yieldsUnterminated && rest !== '') yield rest;
   } catch (error) {
     throw unreachable(server, `the stream was interrupted: ${messageOf(error)}`);
   } finally {

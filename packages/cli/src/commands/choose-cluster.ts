@@ -13,6 +13,7 @@ import {
   readRunning,
   shippedConfig,
   stateDirectory,
+  readMachineRecord,
   stateDirectoryAt,
 } from '@flotilla/cluster';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
@@ -135,6 +136,12 @@ export function refuseIfMachineIsHidden(choice: ClusterChoice): void {
 /** The kubeconfig that was named, that of the environment, that of the local cluster that is up, or this server's. */
 export function chooseKubeconfig(choice: KubeconfigChoice): string {
   return namedKubeconfig(choice) ?? machineKubeconfig(choice) ?? chooseRunning(choice).kubeconfig;
+}
+
+/** The name of this machine's node, if it is one of `init` or `join`. */
+export function chooseNode(choice: ClusterChoice): string | undefined {
+  const state = chooseMachine(choice);
+  return state && readMachineRecord(state)?.nodeName;
 }
 
 /** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */

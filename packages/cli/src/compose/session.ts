@@ -16,8 +16,8 @@ import { type Invocation, projectOf } from './load.ts';
 export interface ClusterInvocation extends Invocation {
   /** @throws OperatingError if no cluster is up */
   readonly kubeconfig: () => string;
-  /** Whether this is a machine of `init` or `join`. */
-  readonly isMachine: boolean;
+  /** On a machine of `init` or `join`: the name of its node. */
+  readonly node: string | undefined;
 }
 
 export interface Session extends Invocation, Site {
@@ -25,6 +25,7 @@ export interface Session extends Invocation, Site {
   readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
   /** Whether it is a cluster of `flotilla up`, whose nodes see this machine's files. */
   readonly isLocal: boolean;
+  readonly node: ClusterInvocation['node'];
   /** Whether the nodes have the images that are built here. */
   readonly sharesImages: boolean;
   /** Lives as long as the command, also after Ctrl-C. */
@@ -38,8 +39,8 @@ export async function withSession<T>(invocation: ClusterInvocation, use: (sessio
   const api = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-compose' });
   const group = createTaskGroup();
   const host = new URL(access.server).hostname.replace(/^\[|\]$/g, '');
-  const isLocal = !invocation.isMachine && (host === 'localhost' || isLoopbackAddress(host));
-  const sharesImages = isLocal || invocation.isMachine;
+  const isLocal = invocation.node === undefined && (host === 'localhost' || isLoopbackAddress(host));
+  const sharesImages = isLocal || invocation.node !== undefined;
   try {
     return await use({
       ...invocation,

@@ -155,7 +155,7 @@ interface Start {
 /** Warns, builds, and writes the project. */
 async function start(session: Session, project: Project, { flags, images, followed: given }: Start) {
   const { report } = session;
-  const translation = translate(project, { sharesFiles: session.isLocal });
+  const translation = translate(project, { sharesFiles: session.isLocal, node: session.node });
   if (!given) for (const warning of translation.warnings) report(`warning: ${warning}`);
   const when = flags.build === false ? 'never' : flags.build || flags.watch ? 'always' : 'missing';
   const imageIds = await ensureImages(project, {

@@ -9,12 +9,7 @@ import type { LogsFlags } from '../compose/logs.ts';
 import type { PsFlags } from '../compose/ps.ts';
 import type { Session } from '../compose/session.ts';
 import type { UpFlags } from '../compose/up.ts';
-import {
-  type ClusterChoice,
-  chooseKubeconfig,
-  chooseMachine,
-  stateDirectoryAbove,
-} from '../commands/choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig, chooseNode, stateDirectoryAbove } from '../commands/choose-cluster.ts';
 import { withChoice } from './cluster-flags.ts';
 import type { ImageFlags } from '../commands/image.ts';
 import type { ProgramContext } from '../commands/context.ts';
@@ -111,7 +106,7 @@ function actionsOf(group: Command, { screen, env, signal }: ProgramContext): Act
       const { withSession } = await import('../compose/session.ts');
       const cluster = {
         kubeconfig: () => chooseKubeconfig({ ...flags, env }),
-        isMachine: chooseMachine(flags) !== undefined,
+        node: chooseNode(flags),
       };
       const code = await withSession({ ...invocation(services), ...cluster }, run);
       if (code) throw new CommanderError(code, 'compose.exit', '');

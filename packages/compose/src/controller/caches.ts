@@ -104,6 +104,7 @@ export function observe(
     cluster: {
       nodes: all,
       hasManagers: all.some(({ metadata }) => metadata.labels?.[managerLabel] !== undefined),
+      hasVirtualIps: host?.hasNftables ?? true,
       host,
     },
     sibling: (name) => caches.stackServices.get(nameKey({ namespace: service.metadata.namespace, name })),

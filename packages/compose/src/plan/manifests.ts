@@ -22,7 +22,7 @@ export function manifestsOf(services: readonly StackService[]): Manifests {
       namespace: metadata.namespace,
       name: metadata.name,
       spec,
-      cluster: { nodes: [], hasManagers: true },
+      cluster: { nodes: [], hasManagers: true, hasVirtualIps: false },
     };
     const aliases = new Set(
       networksOf(spec.task)

@@ -1,12 +1,16 @@
 /**
- * The network of a service. A headless Service gives it its names, which resolve to its pods and so work on every port. A NetworkPolicy
- * admits the services that share a network with it. Published ports are a LoadBalancer, a NodePort or host ports.
+ * The network of a service. A NetworkPolicy admits the services that share a network with it. Published ports are a LoadBalancer, a
+ * NodePort or host ports. Its names work on every port, and are those of two Services:
+ *
+ *     web-vip   a cluster IP for all ports   `web` and its aliases, for the other services
+ *     web       headless                     `tasks.web`; `web` for its own replicas, and for all if there is no virtual IP
  */
 import {
   type NetworkPolicy,
   type NetworkPolicyPeer,
   type Service,
   type ServicePort,
+  type StringMap,
   dockerAnnotations,
 } from '@flotilla/api';
 import { isLoopbackAddress } from '@flotilla/base';
@@ -16,6 +20,7 @@ import { type Subject, metadataOf, selectorOf } from './subject.ts';
 
 export const publishedSuffix = '-published';
 const freeSuffix = '-node-ports';
+const virtualIpSuffix = '-vip';
 /** Free host ports come from here: below the node ports, and below those of outgoing connections. */
 const freeHostPorts = { first: 20_000, count: 10_000 };
 
@@ -26,6 +31,16 @@ const clusterDns: NetworkPolicyPeer = {
 
 export function networksOf({ networks = [], networkMode }: Task): readonly NetworkAttachment[] {
   return networkMode === undefined ? networks.toSorted((a, b) => (a.name < b.name ? -1 : 1)) : [];
+}
+
+/** The networks on which the replicas look up names. The first is theirs alone: a server may listen at the address of its own name. */
+export function searchedNetworks(subject: Subject): readonly string[] {
+  const names = networksOf(subject.spec.task).map(({ name }) => name);
+  return names.length === 0 ? [] : [ownNetworkOf(subject), ...names];
+}
+
+function ownNetworkOf({ name }: Subject): string {
+  return `own-${shortHash(name, 8)}`;
 }
 
 export function isOnHost({ mode, hostIP }: PublishedPort): boolean {
@@ -51,6 +66,8 @@ export function networkObjects(subject: Subject): readonly (Service | NetworkPol
   };
   return [
     ...(task.networkMode === 'host' ? [] : [policyOf(subject)]),
+    // It comes first, or a client could look up a replica's address in between.
+    ...(hasVirtualIp(subject) ? [virtualIpService(subject)] : []),
     headlessService(subject),
     ...(fixed.length > 0
       ? [portService(subject, publishedSuffix, { ...balancer, ports: fixed.map(servicePort) })]
@@ -70,21 +87,46 @@ export function publishedPorts(subject: Subject, services: readonly Service[]): 
   ];
 }
 
-export function headlessService(subject: Subject): Service {
-  const { task } = subject.spec;
-  const aliases = networksOf(task).flatMap(({ name, aliases: own = [] }) =>
-    [subject.name, task.hostname ?? [], own].flat().map((alias) => `${alias.toLowerCase()}.${name}`),
+function hasVirtualIp({ spec, cluster }: Subject): boolean {
+  return cluster.hasVirtualIps && spec.endpointMode !== 'dnsrr' && networksOf(spec.task).length > 0;
+}
+
+function aliasesOf({ name, spec: { task } }: Subject): readonly { alias: string; network: string }[] {
+  return networksOf(task).flatMap(({ name: network, aliases = [] }) =>
+    [name, task.hostname ?? [], aliases].flat().map((alias) => ({ alias: alias.toLowerCase(), network })),
   );
-  return {
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata: { ...metadataOf(subject), annotations: { [dockerAnnotations.aliases]: [...new Set(aliases)].join() } },
-    spec: {
-      clusterIP: 'None',
-      selector: selectorOf(subject),
-      publishNotReadyAddresses: task.onUnhealthy !== 'restart',
-    },
-  };
+}
+
+export function headlessService(subject: Subject): Service {
+  const aliases = aliasesOf(subject).flatMap(({ alias, network }) => [
+    ...(hasVirtualIp(subject) ? [] : [`${alias}.${network}`]),
+    `tasks.${alias}.${network}`,
+    `${alias}.${ownNetworkOf(subject)}`,
+  ]);
+  return namedService(subject, { suffix: '', aliases, spec: { clusterIP: 'None' } });
+}
+
+function virtualIpService(subject: Subject): Service {
+  return namedService(subject, {
+    suffix: virtualIpSuffix,
+    aliases: aliasesOf(subject).map(({ alias, network }) => `${alias}.${network}`),
+    annotations: { [dockerAnnotations.allPorts]: 'true' },
+    // A Service with a cluster IP must have a port.
+    spec: { ports: [{ name: 'all', port: 1 }] },
+  });
+}
+
+interface NamedService extends Pick<Service, 'spec'> {
+  readonly suffix: string;
+  readonly aliases: readonly string[];
+  readonly annotations?: StringMap;
+}
+
+function namedService(subject: Subject, { suffix, aliases, annotations, spec }: NamedService): Service {
+  const publishNotReadyAddresses = subject.spec.task.onUnhealthy !== 'restart';
+  const service = portService(subject, suffix, { ...spec, publishNotReadyAddresses });
+  const names = { [dockerAnnotations.aliases]: [...new Set(aliases)].join() };
+  return { ...service, metadata: { ...service.metadata, annotations: { ...annotations, ...names } } };
 }
 
 function portService(subject: Subject, suffix: string, spec: Service['spec']): Service {

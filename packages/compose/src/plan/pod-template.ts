@@ -13,11 +13,11 @@ import {
 } from '@flotilla/api';
 import { networkLabel, revisionLabel, shortHash } from '../stack-service/names.ts';
 import type { FileMount, Mount, Resources, Task } from '../stack-service/stack-service.ts';
-import { hostPortsOf, isOnHost, networksOf } from './network.ts';
+import { hostPortsOf, isOnHost, networksOf, searchedNetworks } from './network.ts';
 import { placementFields } from './placement.ts';
 import { type Subject, ends, isGlobal, isJob, selectorOf } from './subject.ts';
 
-/** A replica behind a published port serves this much longer, until every proxy has stopped sending it connections. */
+/** A replica that drains serves this much longer, until every proxy has stopped sending it connections. */
 const drainSeconds = 2;
 
 /** Identifies what the replicas run. They are replaced when it changes. */
@@ -38,14 +38,14 @@ function unlabeledTemplate(subject: Subject): PodTemplateSpec {
   const selector = selectorOf(subject);
   const networks = networksOf(task).map(({ name }) => [networkLabel(name), ''] as const);
   const volumes = volumesOf(task);
-  const drains = ports.some((port) => !isOnHost(port));
+  const drains = task.drains === true || ports.some((port) => !isOnHost(port));
   const container: Container = {
     ...containerOf(subject),
     volumeMounts: volumes.map(({ mount }) => mount),
     ...(drains && { lifecycle: { preStop: { sleep: { seconds: drainSeconds } } } }),
   };
   return {
-    metadata: { labels: { ...selector, ...Object.fromEntries(networks) }, annotations: annotationsOf(task) },
+    metadata: { labels: { ...selector, ...Object.fromEntries(networks) }, annotations: annotationsOf(subject) },
     spec: {
       containers: [container],
       volumes: volumes.flatMap(({ volume }) => volume ?? []),
@@ -125,7 +125,8 @@ export function isFilled({ type, noCopy }: Mount): boolean {
   return type === 'volume' && noCopy !== true;
 }
 
-function annotationsOf(task: Task): StringMap {
+function annotationsOf(subject: Subject): StringMap {
+  const { task } = subject.spec;
   const labels = sorted(task.labels ?? {}).filter(([key]) => labelProblems('annotations', { [key]: '' }) === undefined);
   const { intervalSeconds, timeoutSeconds, retries, startPeriodSeconds } = task.healthcheck ?? {};
   const check = {
@@ -136,7 +137,7 @@ function annotationsOf(task: Task): StringMap {
     restarts: task.onUnhealthy === 'restart',
   };
   const filled = volumesOf(task).flatMap(({ mount, fills }) => (fills ? mount.name : []));
-  const networks = networksOf(task).map(({ name }) => name);
+  const networks = searchedNetworks(subject);
   return {
     ...Object.fromEntries(labels),
     ...(hasNamedUser(task) && { [dockerAnnotations.user]: task.user ?? '' }),

@@ -8,7 +8,7 @@ import { ends, isGlobal } from './subject.ts';
 /** Each of them is a Job. */
 const endingReplicasMax = 500;
 /** They all stand in one search domain, and musl ignores a search line of more than 255 characters. */
-const networkNamesMaxLength = 120;
+const networkNamesMaxLength = 108;
 
 /** Why the controller would not run this spec. A writer asks before it writes. */
 export function problemsOf(spec: StackServiceSpec): readonly string[] {

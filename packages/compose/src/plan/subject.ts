@@ -14,6 +14,8 @@ export interface ClusterFacts {
   readonly nodes: readonly Node[];
   /** Whether any node is a server. */
   readonly hasManagers: boolean;
+  /** Whether the proxies can forward all ports of an address. */
+  readonly hasVirtualIps: boolean;
   /** Set for a cluster on the user's machine. */
   readonly host?: LocalHost | undefined;
 }
@@ -23,6 +25,8 @@ export interface LocalHost {
   readonly address: string;
   /** The address from which pods see its connections come, if they have a network of their own. */
   readonly gateway?: string | undefined;
+  /** Whether the nodes' proxies use nftables, as those of machines always do. */
+  readonly hasNftables: boolean;
 }
 
 export function selectorOf({ name }: Pick<Subject, 'name'>): StringMap {

@@ -77,6 +77,7 @@ const task = objectOf<types.Task>(
     capAdd: listOf(text),
     capDrop: listOf(text),
     stopGraceSeconds: count,
+    drains: flag,
     mounts: listOf(mount),
     files: listOf(file),
     healthcheck: objectOf<types.Healthcheck>({
@@ -139,6 +140,7 @@ const spec = objectOf<StackServiceSpec>(
     replicas: count,
     maxConcurrent: count,
     ports,
+    endpointMode: oneOf('vip', 'dnsrr'),
     dependsOn: listOf(dependency),
     update: updatePolicy,
     rollback: updatePolicy,

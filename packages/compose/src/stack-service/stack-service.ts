@@ -32,6 +32,8 @@ export interface StackServiceSpec {
   /** For `replicated-job`. Default: `replicas`. */
   readonly maxConcurrent?: number | undefined;
   readonly ports?: readonly PublishedPort[] | undefined;
+  /** Default: `vip`, one address that outlives the replicas. With `dnsrr` the service's names resolve to the replicas' addresses. */
+  readonly endpointMode?: 'vip' | 'dnsrr' | undefined;
   /** A new or changed task starts only once these hold. Write a service after those that it depends on. */
   readonly dependsOn?: readonly Dependency[] | undefined;
   readonly update?: UpdatePolicy | undefined;
@@ -71,6 +73,8 @@ export interface Task {
   readonly capDrop?: readonly string[] | undefined;
   /** Default: 10. */
   readonly stopGraceSeconds?: number | undefined;
+  /** Whether a replica serves for a moment before it is stopped, so that no request is lost. Default: only with a published port. */
+  readonly drains?: boolean | undefined;
   readonly mounts?: readonly Mount[] | undefined;
   readonly files?: readonly FileMount[] | undefined;
   /** Default: the image's HEALTHCHECK. */

@@ -51,7 +51,7 @@ export interface ServiceSpec extends Named {
   };
   readonly UpdateConfig?: UpdateConfig;
   readonly RollbackConfig?: UpdateConfig;
-  readonly EndpointSpec?: { readonly Mode?: string; readonly Ports?: readonly PortConfig[] };
+  readonly EndpointSpec?: { readonly Mode?: '' | 'vip' | 'dnsrr'; readonly Ports?: readonly PortConfig[] };
 }
 
 export interface TaskSpec {

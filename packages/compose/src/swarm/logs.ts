@@ -78,7 +78,7 @@ async function copyLog(
     const path = `/api/v1/namespaces/${namespace}/pods/${pod.metadata.name}/log?${options.toString()}`;
     const log = await connection.send({ method: 'GET', path, signal });
     if (log.statusCode !== 200) throw new Error((await readText(connection.server, log)).trim());
-    for await (const line of readLines(connection.server, log)) {
+    for await (const line of readLines(connection.server, log, { yieldsUnterminated: true })) {
       const space = line.indexOf(' ');
       await write(line.slice(0, space), line.slice(space + 1), 1);
     }

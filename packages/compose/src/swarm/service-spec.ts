@@ -51,6 +51,7 @@ export function stackSpecOf(spec: ServiceSpec, context: SpecContext): StackServi
       protocol: (port.Protocol?.toUpperCase() || 'TCP') as PublishedPort['protocol'],
       mode: port.PublishMode,
     })),
+    endpointMode: spec.EndpointSpec?.Mode || undefined,
     update: policyOf(spec.UpdateConfig),
     rollback: policyOf(spec.RollbackConfig),
     source: JSON.stringify(spec),
@@ -67,14 +68,14 @@ function taskOf(spec: ServiceSpec, context: SpecContext): Task {
   } = spec.TaskTemplate;
   const networks = attached.map(({ Target, Aliases = [] }): NetworkAttachment => {
     const { Name, Internal } = context.network(Target);
-    const aliases = [spec.Name, ...Aliases].flatMap((alias) => [alias, `tasks.${alias}`]);
-    return { name: objectNameOf(Name), aliases, internal: Internal };
+    return { name: objectNameOf(Name), aliases: [spec.Name, ...Aliases], internal: Internal };
   });
   const isOnHost = networks.some(({ name }) => name === hostNetwork);
   return {
     ...containerOf(container),
     pullSecrets: context.pullSecrets,
     onUnhealthy: 'restart',
+    drains: true,
     restart: {
       condition: restart?.Condition,
       maxAttempts: restart?.Condition === 'on-failure' ? restart.MaxAttempts : undefined,

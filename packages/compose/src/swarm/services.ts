@@ -1,6 +1,6 @@
 /** Swarm's services: the StackServices of its namespace that were written here. */
 import { randomBytes } from 'node:crypto';
-import { persistentVolumeClaims, secrets } from '@flotilla/api';
+import { persistentVolumeClaims, secrets, volumePerNodeAnnotation } from '@flotilla/api';
 import { isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
 import { isRecord, sleep, systemClock } from '@flotilla/base';
 import { problemsOf } from '../plan/problems.ts';
@@ -188,22 +188,16 @@ async function prepare(call: Call, source: ServiceSpec, running?: StackServiceSp
   }
   const claims = (spec.task.mounts ?? []).flatMap(({ type, source: name }) => (type === 'volume' && name ? name : []));
   for (const name of claims) {
+    const metadata = { namespace, name, annotations: { [volumePerNodeAnnotation]: 'true' } };
     const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
     await client
       .resource(persistentVolumeClaims)
-      .create(
-        { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { namespace, name }, spec: claim },
-        { signal },
-      )
+      .create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: claim }, { signal })
       .catch((error: unknown) => {
         if (!isAlreadyExists(error)) throw error;
       });
   }
-  const sharesVolume = claims.length > 0 && (isGlobal(spec) || (spec.replicas ?? 1) > 1);
-  const sharing = sharesVolume
-    ? ['a named volume is one volume, not one for each node: all tasks run on its node']
-    : [];
-  return { spec, Warnings: [...warnings, ...sharing] };
+  return { spec, Warnings: warnings };
 }
 
 /** Docker's config.json in base64, from the credentials that `--with-registry-auth` sends. */

@@ -16,7 +16,7 @@ export interface ClusterRecords {
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
   slicesOf(namespace: string, name: string): readonly EndpointSlice[];
-  /** The headless Services with an alias on a network, given as `ALIAS.NETWORK`. */
+  /** The Services with an alias on a network, given as `ALIAS.NETWORK`. */
   aliased(namespace: string, name: string): readonly Service[];
   /** The Services that own this address. */
   servicesAt(address: string): readonly Service[];
@@ -79,7 +79,7 @@ export function followCluster(group: TaskGroup, { client, ...options }: FollowOp
   };
 }
 
-function aliasesOf({ metadata, spec }: Service): readonly string[] {
-  const aliases = spec.clusterIP === 'None' ? metadata.annotations?.[dockerAnnotations.aliases] : undefined;
+function aliasesOf({ metadata }: Service): readonly string[] {
+  const aliases = metadata.annotations?.[dockerAnnotations.aliases];
   return aliases?.split(',').map((alias) => `${metadata.namespace}/${alias}`) ?? [];
 }

@@ -6,7 +6,7 @@
  *     _http._tcp.web.shop.svc.cluster.local    its port of that name
  *     a-0.web.shop.svc.cluster.local           one endpoint of a service without an address
  *     10-244-0-3.shop.pod.cluster.local        a pod, by its address
- *     my_db.a.b.2.shop.net.cluster.local       not in the specification: the services with an alias on one of 2 networks, a and b
+ *     my_db.a.b.2.shop.net.cluster.local       not in the specification: the services with an alias on a, or else on b, of 2 networks
  *     3.0.244.10.in-addr.arpa                  a reverse lookup
  */
 import { isIP } from 'node:net';
@@ -110,8 +110,11 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     const alias = labels.slice(Number(count)).reverse().join('.');
     const services = labels
       .slice(0, Number(count))
-      .flatMap((network) => records.aliased(namespace, `${alias}.${network}`));
-    const all = new Set(services.flatMap(placesOf).map(({ address }) => address));
+      .map((network) => records.aliased(namespace, `${alias}.${network}`))
+      .findLast((some) => some.length > 0);
+    const all = new Set(
+      services?.flatMap((one) => (isHeadless(one) ? placesOf(one).map(({ address }) => address) : addressesOf(one))),
+    );
     return all.size === 0 ? unknown : addresses(question, [...all]);
   }
 

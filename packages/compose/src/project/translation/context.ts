@@ -16,8 +16,10 @@ export interface External {
 
 export interface Context {
   readonly project: Project;
-  /** Whether the nodes see this machine's files. */
+  /** Whether the service's nodes see this machine's files. */
   readonly sharesFiles: boolean;
+  /** This machine's node, for a service that must run there although the cluster has other machines. */
+  readonly node?: string | undefined;
   /** Reports that a key has no effect, or not its usual one. */
   readonly warn: (path: readonly string[], message: string) => undefined;
   readonly addObject: (object: KubeObject) => void;

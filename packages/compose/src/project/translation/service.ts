@@ -1,6 +1,7 @@
 /** One service of a project as a StackService. */
 import { isIP } from 'node:net';
 import { relative } from 'node:path';
+import { isLoopbackAddress } from '@flotilla/base';
 import { objectNameOf } from '../../stack-service/names.ts';
 import {
   type NetworkAttachment,
@@ -16,6 +17,7 @@ import { imageOf } from '../loader/project.ts';
 import type { Port, Service } from '../loader/schema.ts';
 import { isZero } from '../loader/shapes.ts';
 import { type Context, annotationsOf, metadataOf } from './context.ts';
+import { isEveryAddress } from './pinning.ts';
 import { storageOf } from './storage.ts';
 
 /** On a StackService: its name in the compose file. */
@@ -36,6 +38,8 @@ const conditions = {
   service_healthy: 'healthy',
   service_completed_successfully: 'completed',
 } as const;
+
+const localhost = '127.0.0.1';
 
 const seconds = (ms: number | undefined): number | undefined => (ms ? Math.ceil(ms / 1000) : undefined);
 const unlessEmpty = <T>(value: T): T | undefined => (isZero(value) ? undefined : value);
@@ -59,8 +63,6 @@ export function stackServiceOf(name: string, service: Service, context: Context)
   };
   const { deploy = {} } = service;
   const task = taskOf(subject);
-  if (deploy.endpoint_mode && deploy.endpoint_mode !== 'dnsrr')
-    subject.warn('deploy.endpoint_mode', "ignored: a service's name resolves to the addresses of its replicas");
   for (const { action, path } of service.develop?.watch ?? []) {
     if (!service.build && (action === 'rebuild' || action === 'sync+restart'))
       subject.warn('develop.watch', `${action} brings no files into a service without a build`);
@@ -84,6 +86,7 @@ export function stackServiceOf(name: string, service: Service, context: Context)
       mode: subject.choose('deploy.mode', deploy.mode, ['replicated', 'global', 'replicated-job', 'global-job']),
       replicas: service.scale ?? deploy.replicas,
       ports: unlessEmpty(portsOf(subject)),
+      endpointMode: subject.choose('deploy.endpoint_mode', deploy.endpoint_mode, ['vip', 'dnsrr']),
       dependsOn: unlessEmpty(dependsOn),
       // Compose replaces all containers at once, whatever becomes of them.
       update: policyOf('update_config', subject) ?? { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' },
@@ -118,6 +121,7 @@ function taskOf(subject: Subject): Task {
     stdin: service.stdin_open,
     ...securityOf(subject),
     stopGraceSeconds: service.stop_grace_period === 0 ? 0 : seconds(service.stop_grace_period),
+    drains: service.deploy?.update_config && true,
     mounts: unlessEmpty(mounts),
     files: unlessEmpty(files),
     healthcheck: healthcheckOf(service),
@@ -217,24 +221,32 @@ function portsOf(subject: Subject): readonly PublishedPort[] | undefined {
   return [...new Map(translated.map((port) => [JSON.stringify(port), port])).values()];
 }
 
-function portOf(
-  { target, published = '', protocol, mode, host_ip: address }: Port,
-  { choose }: Subject,
-): PublishedPort {
+function portOf({ target, published = '', protocol, mode, host_ip: address }: Port, subject: Subject): PublishedPort {
+  const { choose } = subject;
   return {
     target,
     // Any port of a range will do.
     published: Number.parseInt(published) || undefined,
     protocol: choose('ports', protocol?.toUpperCase(), ['TCP', 'UDP', 'SCTP']),
     mode: choose('ports', mode, ['ingress', 'host']) === 'host' ? 'host' : undefined,
-    hostIP: address === '0.0.0.0' || address === '::' ? undefined : address || undefined,
+    hostIP: address ? hostAddressOf(address, subject) : undefined,
   };
 }
 
-function placementOf({ service, warn }: Subject): Task['placement'] {
+/** Undefined for all addresses. A local cluster opens nothing to the network. */
+function hostAddressOf(address: string, { context: { sharesFiles, node }, warn }: Subject): string | undefined {
+  const isLocal = sharesFiles && node === undefined;
+  const isPrivate = isLoopbackAddress(address);
+  if (address !== localhost && (isLocal || isPrivate))
+    warn('ports', `${address} is not served: the port answers at ${localhost}`);
+  if (isPrivate) return localhost;
+  return isLocal || isEveryAddress(address) ? undefined : address;
+}
+
+function placementOf({ service, context: { node }, warn }: Subject): Task['placement'] {
   const { constraints, preferences, max_replicas_per_node: most = 0 } = service.deploy?.placement ?? {};
   return compact({
-    constraints: unlessEmpty(constraints),
+    constraints: node === undefined ? unlessEmpty(constraints) : [`node.hostname==${node}`],
     spread: unlessEmpty(preferences?.flatMap(({ spread }) => spread ?? [])),
     maxReplicasPerNode:
       most > 1 ? warn('deploy.placement.max_replicas_per_node', 'ignored: only 1 is supported') : most || undefined,

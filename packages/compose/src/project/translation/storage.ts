@@ -2,7 +2,13 @@
 import { isUtf8 } from 'node:buffer';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, posix } from 'node:path';
-import type { ConfigMap, PersistentVolumeClaim, Secret, StringMap } from '@flotilla/api';
+import {
+  type ConfigMap,
+  type PersistentVolumeClaim,
+  type Secret,
+  type StringMap,
+  volumePerNodeAnnotation,
+} from '@flotilla/api';
 import { objectNameOf, shortHash } from '../../stack-service/names.ts';
 import type { FileMount, Mount } from '../../stack-service/stack-service.ts';
 import { invalid } from '../loader/document.ts';
@@ -10,6 +16,7 @@ import { type Project, contentOf } from '../loader/project.ts';
 import { parseBytes } from '../loader/scalars.ts';
 import type { Service, Mount as ServiceMount } from '../loader/schema.ts';
 import { type Context, annotationsOf, metadataOf } from './context.ts';
+import { isGlobalService, namedVolumesOf } from './pinning.ts';
 
 /** The only key of each Secret and ConfigMap, also of an external one. */
 export const contentKey = 'content';
@@ -52,10 +59,16 @@ function mountOf(mount: ServiceMount, path: readonly string[], context: Context)
     context.warn(['volumes', source, key], 'ignored: the volume comes from the default StorageClass');
   }
   const name = claimNameOf(project, source);
+  const isPerNode = Object.values({ ...project.services, ...project.disabledServices }).some(
+    (service) => isGlobalService(service) && namedVolumesOf(service).includes(source),
+  );
   const claim: PersistentVolumeClaim = {
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',
-    metadata: metadataOf(project, name, annotationsOf(labels, ['volumes', source, 'labels'], context)),
+    metadata: metadataOf(project, name, {
+      ...annotationsOf(labels, ['volumes', source, 'labels'], context),
+      ...(isPerNode && { [volumePerNodeAnnotation]: 'true' }),
+    }),
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
   };
   if (external) context.addExternal({ kind: 'PersistentVolumeClaim', name });

@@ -7,6 +7,7 @@ import { type Project, inDependencyOrder, withoutUnusedResources } from '../load
 import { mapValues } from '../loader/shapes.ts';
 import type { Context, External } from './context.ts';
 import { ignoredKeys } from './honored.ts';
+import { pinnedServices } from './pinning.ts';
 import { stackServiceOf } from './service.ts';
 
 export interface Translation {
@@ -29,7 +30,7 @@ export function buildWarnings(project: Project): readonly string[] {
 }
 
 /** @throws OperatingError `COMPOSE_INVALID` */
-export function translate(project: Project, { sharesFiles }: Pick<Context, 'sharesFiles'>): Translation {
+export function translate(project: Project, { sharesFiles, node }: Pick<Context, 'sharesFiles' | 'node'>): Translation {
   const objects = new Map<string, KubeObject>();
   const externals: External[] = [];
   const directories: string[] = [];
@@ -46,12 +47,14 @@ export function translate(project: Project, { sharesFiles }: Pick<Context, 'shar
   for (const path of ignoredKeys({ services, networks, volumes, secrets, configs }))
     context.warn(path, 'ignored: not supported');
 
+  const pinned = node === undefined ? undefined : pinnedServices(project);
   const translated = inDependencyOrder(project).map(([name, service]) => {
     const position = project.positionOf(['services', name]);
     if (!service.image && !service.build)
       throw invalid(position, 'needs an image or a build: providers are not supported');
+    const own = pinned?.has(name) ? { ...context, sharesFiles: true, node } : context;
     // JSON has no `undefined`, and the spec is compared with the stored one.
-    const object = JSON.parse(JSON.stringify(stackServiceOf(name, service, context))) as StackService;
+    const object = JSON.parse(JSON.stringify(stackServiceOf(name, service, own))) as StackService;
     const problems = problemsOf(object.spec);
     if (problems.length > 0) throw invalid(position, problems.join('; '));
     return [name, object] as const;

@@ -1,0 +1,60 @@
+/** `flotilla compose` on a server of three machines. `test/e2e/compose/` has the rest of it, on one. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import type { Test } from 'tap';
+import type { Host } from '../../hosts/host.ts';
+import { webImage } from '../workloads/web-image.ts';
+import { eventually, stateDirectory } from './machines.ts';
+
+const files = {
+  Dockerfile: `FROM ${webImage}\nENV PAGE=built\n`,
+  note: 'copied',
+  'compose.yaml': `
+x-common: &common {image: "${webImage}", restart: always}
+services:
+  web: {build: ., ports: ["8100:80"], volumes: ["./note:/note:ro", "cache:/cache"], deploy: {mode: global}}
+  admin:
+    <<: *common
+    environment: [PAGE=admin]
+    ports: ["127.0.0.1:8101:80"]
+    volumes: ["./out:/out"]
+  db: {<<: *common, volumes: ["data:/data"], deploy: {placement: {constraints: [node.role == worker]}}}
+volumes: {data: , cache: }`,
+};
+
+/** @param hosts a server and two workers, all of which have {@link webImage} */
+export async function testCompose(t: Test, hosts: readonly [Host, Host, Host]): Promise<void> {
+  const [a, b] = hosts;
+  const directory = '/var/lib/shop';
+  mkdirSync(a.path(directory));
+  for (const [name, text] of Object.entries(files)) writeFileSync(a.path(`${directory}/${name}`), text);
+  const compose = (line: string) => a.sh(`cd ${directory}; flotilla compose ${line} </dev/null`);
+  const pageAt = (from: Host, place: string) =>
+    from.sh('busybox timeout 3 busybox wget -qO- "$1" || echo nothing', `http://${place}`);
+
+  await compose('up --wait');
+  t.equal((await compose('ps -q --status running web')).split('\n').length, 3, 'the built image runs on all nodes');
+  for (const { name, address } of hosts)
+    await eventually(`the port answers on ${name}`, async () => (await pageAt(a, `${address}:8100`)) === 'built');
+  t.equal(await compose('exec --index 3 web cat /note'), 'copied');
+  await compose("exec admin sh -c 'echo written > /out/log'");
+  t.equal(await a.sh(`cat ${directory}/out/log`), 'written', "a directory of the project is this machine's");
+
+  await eventually('127.0.0.1 answers', async () => (await pageAt(a, '127.0.0.1:8101')) === 'admin');
+  t.same([await pageAt(b, `${a.address}:8101`), await pageAt(b, '127.0.0.1:8101')], ['nothing', 'nothing']);
+  const pod = await compose('exec admin busybox hostname -i');
+  t.equal(await pageAt(b, pod), 'nothing', "nor does the pod's address");
+  // A neighbor can send its packets for 127.0.0.1 to this machine.
+  const detour = `127.0.0.1 via ${a.address} dev eth0 src ${b.address} table 7`;
+  const rule = 'to 127.0.0.1 ipproto tcp dport 8101 table 7 priority 1';
+  await b.sh(`echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet; ip route add ${detour}; ip rule add ${rule}
+    ip rule add table local priority 2; ip rule delete priority 0`);
+  t.equal(await pageAt(b, '127.0.0.1:8101'), 'nothing', 'not even then');
+
+  await compose("exec db sh -c 'echo kept > /data/row'");
+  await compose('down');
+  await compose('up -d db');
+  t.equal(await compose('exec db cat /data/row /data/link'), 'kept\nfrom the image', 'data survives down and up');
+  await compose('down -v');
+  for (const host of hosts)
+    await eventually(`${host.name} has no volumes`, async () => (await host.sh(`ls ${stateDirectory}/volumes`)) === '');
+}
