@@ -65,6 +65,18 @@ for (const condition of ['any', 'on-failure'] as const) {
   });
 }
 
+await t.test('a rollback returns to a spec that runs everywhere, even if its update is still monitored', async (t) => {
+  const stack = await startStack(t);
+  const update = { monitorSeconds: 1000, failureAction: 'rollback' } as const;
+  for (const image of ['web:1', 'web:2']) {
+    await stack.write('web', { task: { image }, update });
+    await stack.until('web', { phase: 'Ready' });
+  }
+  await stack.write('web', { task: { image: 'web:missing' }, update });
+  await stack.until('web', { phase: 'Ready', update: { state: 'rollback_completed' } });
+  t.same(await stack.images(), ['web:2']);
+});
+
 await t.test('a new task waits for its dependencies, and the old one runs meanwhile', async (t) => {
   const stack = await startStack(t);
   const once = (image: string) => ({ task: { image, restart: { condition: 'none' } } }) as const;

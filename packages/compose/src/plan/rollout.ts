@@ -103,14 +103,20 @@ function accept(observed: Observed, { currentSpec, previousSpec, update }: Rollo
   const { metadata, spec } = observed.service;
   const accepted = { acceptedGeneration: metadata.generation, currentSpec: spec };
   if (!currentSpec) return accepted;
-  // A spec whose update has not completed is nothing to go back to.
-  const isUnproven = update?.state === 'updating' || update?.state === 'paused';
+  // A spec that has never run everywhere is nothing to go back to. `docker service update` returns before the old replicas have ended.
+  const isUnproven =
+    update?.state === 'paused' || (update?.state === 'updating' && !hasConverged(observed, currentSpec));
   const previous = isUnproven ? previousSpec : currentSpec;
   if (!replacesReplicas(observed, currentSpec)) {
     return { ...accepted, previousSpec: previous, update: update?.completedAt === undefined ? update : undefined };
   }
   const started = { state: 'updating', message: 'update in progress', startedAt: timestamp(observed.nowMs) } as const;
   return { ...accepted, previousSpec: previous, update: isJob(spec) ? undefined : started };
+}
+
+function hasConverged(observed: Observed, spec: StackServiceSpec): boolean {
+  const { desired = Infinity, replicas } = censusOf(subjectOf(observed, spec), observed);
+  return replicas.filter(({ state, failure }) => state === 'ready' && failure === undefined).length >= desired;
 }
 
 function monitor(observed: Observed, rollout: Rollout): Rollout {
