@@ -4,7 +4,6 @@ import { openHosts } from '../../hosts/hosts.ts';
 import { dockerAt } from '../support/docker.ts';
 import { webImage, writeWebImage } from '../workloads/web-image.ts';
 import { testCompose } from './compose.ts';
-import { startHttpLoad } from './http-load.ts';
 import { eventually, printedJoinString, startMachine } from './machines.ts';
 import { webPort } from './web-workload.ts';
 
@@ -66,7 +65,9 @@ export async function testSwarm(t: Test): Promise<void> {
     await docker(`service create --name client --network shop --constraint node.hostname==a ${webImage} sh -c`, client);
     const answers = async () => new Set((await docker('service logs --raw client')).split('\n'));
     await eventually('the client is served', async () => (await answers()).has('1'));
-    const load = startHttpLoad(hosts, { addresses: all.map(({ address }) => address), timeoutMs: 30_000 });
+    const loop = 'while :; do for place; do busybox wget -qO- "$place" || echo "lost at $place"; done; sleep 0.1; done';
+    const load = hosts.outside.start(['sh', '-c', loop, 'sh', ...all.map(({ address }) => `${address}:${webPort}`)]);
+    await load.printed(/^1$/m);
     await docker('service update --env-add PAGE=2 web');
     t.equal(await pageAt(c), '2');
     await docker.attempt('service update --env-add PAGE=3 --env-add SICK=yes --health-retries 1 web');
@@ -74,10 +75,11 @@ export async function testSwarm(t: Test): Promise<void> {
       'it is rolled back',
       async () => (await docker('service inspect web -f {{.UpdateStatus.State}}')) === 'rollback_completed',
     );
+    const pages = load.output().trim().split('\n');
     await load.stop();
-    t.same(load.failures, [], `of ${load.requests()} requests`);
+    t.same([...new Set(pages)], ['1', '2'], `all of ${pages.length} requests to the published port are answered`);
     t.equal(await pageAt(b), '2');
-    t.same([...(await answers())], ['1', '2'], 'nor one to the virtual IP');
+    t.same([...(await answers())], ['1', '2'], 'and all to the virtual IP');
     await docker('service rm client');
   });
 
