@@ -19,7 +19,7 @@ export function isCounted({ group, plural, verbs, namespaced }: Resource): boole
 }
 
 /** Whether an object matches all scopes of a quota. Only pods and PersistentVolumeClaims have scopes. */
-export function isInScope({ spec }: ResourceQuota, resource: Named, object: KubeObject): boolean {
+export function isInScope({ spec }: Pick<ResourceQuota, 'spec'>, resource: Named, object: KubeObject): boolean {
   const asked = [
     ...(spec.scopes ?? []).map((scopeName) => ({ scopeName, operator: 'Exists' })),
     ...(spec.scopeSelector?.matchExpressions ?? []),

@@ -150,7 +150,7 @@ export const apiServerOptionTable = {
   'admission-control-config-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'AdmissionConfiguration with the defaults and exemptions of PodSecurity',
+    help: 'AdmissionConfiguration with the settings of PodSecurity and ResourceQuota',
   },
   'default-not-ready-toleration-seconds': {
     kind: 'integer',

@@ -5,10 +5,12 @@ import { dirname, resolve } from 'node:path';
 import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
 import { checkedConfiguration, invalidConfiguration, readConfiguration } from '../../config/files.ts';
 import { type PodSecuritySettings, podSecuritySchema } from './pod-security/settings.ts';
+import { type LimitedResource, quotaSettingsSchema } from './resource-quota/limited-resources.ts';
 
 /** Settings of admission plugins. A plugin without an entry uses its defaults. */
 export interface PluginSettings {
   readonly podSecurity?: PodSecuritySettings;
+  readonly limitedResources?: readonly LimitedResource[];
 }
 
 const anything: Schema<unknown> = (value) => value;
@@ -33,18 +35,19 @@ const schema = record({
 export async function readPluginSettings(file: string): Promise<PluginSettings> {
   let settings: PluginSettings = {};
   for (const { name, path, configuration } of (await readConfiguration(file, schema)).plugins) {
-    if (name !== 'PodSecurity') {
-      throw invalidConfiguration(
-        file,
-        `the plugin ${JSON.stringify(name)} takes no configuration; only PodSecurity does`,
-      );
-    }
     // As in Kubernetes, a path is relative to the file that names it, and an inline configuration wins over a path.
-    const podSecurity =
+    const read = async <T>(pluginSchema: Schema<T>): Promise<T> =>
       configuration === undefined && path !== ''
-        ? await readConfiguration(resolve(dirname(file), path), podSecuritySchema)
-        : checkedConfiguration(file, configuration, podSecuritySchema);
-    settings = { ...settings, podSecurity };
+        ? await readConfiguration(resolve(dirname(file), path), pluginSchema)
+        : checkedConfiguration(file, configuration, pluginSchema);
+    if (name === 'PodSecurity') {
+      settings = { ...settings, podSecurity: await read(podSecuritySchema) };
+    } else if (name === 'ResourceQuota') {
+      settings = { ...settings, limitedResources: (await read(quotaSettingsSchema)).limitedResources };
+    } else {
+      const problem = `the plugin ${JSON.stringify(name)} takes no configuration; only PodSecurity and ResourceQuota do`;
+      throw invalidConfiguration(file, problem);
+    }
   }
   return settings;
 }

@@ -95,7 +95,7 @@ function allPlugins({
     mutatingWebhooks(allows, webhookCaller('admit', dial, metrics)),
     validatingPolicies(allows, kinds),
     validatingWebhooks(allows, webhookCaller('validate', dial, metrics)),
-    resourceQuota(clock),
+    resourceQuota(clock, settings.limitedResources),
   ];
 }
 

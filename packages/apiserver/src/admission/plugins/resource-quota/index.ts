@@ -20,6 +20,7 @@ import {
   rejection,
 } from '../../plugin.ts';
 import { type ObjectChange, chargeOf, charged, obstacle } from './charge.ts';
+import { type LimitedResource, missingQuota } from './limited-resources.ts';
 
 interface Stored {
   readonly quota: ResourceQuota;
@@ -29,7 +30,7 @@ interface Stored {
 /** A quota that is gone was last seen at its revision. */
 type Learned = Stored | { readonly quota: undefined; readonly revision: number };
 
-export function resourceQuota(clock: Clock): AdmissionPlugin {
+export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] = []): AdmissionPlugin {
   const locks = createKeyedLock();
   /** Key → the state of a quota that this server knows before its cache does. */
   const newest = new Map<string, Learned>();
@@ -79,6 +80,11 @@ export function resourceQuota(clock: Clock): AdmissionPlugin {
       const { kind, namespace, current } = attributes;
       if (namespace === '' || !isCounted(kind.resource)) return undefined;
       const quotas = await quotasOf(attributes, cluster);
+      if (limited.length > 0 && after && !current) {
+        const present = quotas.map(({ quota }) => quota);
+        const missing = missingQuota(limited, present, { resource: kind.resource, object: after });
+        if (missing !== undefined) throw rejection(attributes, missing);
+      }
       if (quotas.length === 0) return undefined;
       const change = { resource: kind.resource, before: current, after, nowMs: clock.wallMs() };
       for (const { quota } of quotas) {

@@ -1,0 +1,51 @@
+/** `limitedResources` of a ResourceQuotaConfiguration: scopes that a namespace may use only if it has a quota for them. */
+import { type KubeObject, type Resource, type ResourceQuota, isInScope } from '@flotilla/api';
+import { list, oneOf, optional, record, text } from '@flotilla/base/schema';
+
+const bounds = { min: 0, max: 100 };
+const scope = record({
+  scopeName: oneOf([
+    'PriorityClass',
+    'CrossNamespacePodAffinity',
+    'Terminating',
+    'NotTerminating',
+    'BestEffort',
+    'NotBestEffort',
+    'VolumeAttributesClass',
+  ]),
+  operator: oneOf(['In', 'NotIn', 'Exists', 'DoesNotExist']),
+  values: optional(list(text(/./u, 'a name'), bounds), []),
+});
+const limitedResource = record({
+  apiGroup: optional(text(/^$/u, 'empty: only the core group has scopes'), ''),
+  resource: oneOf(['pods', 'persistentvolumeclaims']),
+  matchScopes: list(scope, bounds),
+});
+
+export const quotaSettingsSchema = record({
+  apiVersion: text(/^apiserver\.config\.k8s\.io\/v1$/u, 'apiserver.config.k8s.io/v1'),
+  kind: text(/^ResourceQuotaConfiguration$/u, 'ResourceQuotaConfiguration'),
+  limitedResources: optional(list(limitedResource, bounds), []),
+});
+
+export type LimitedResource = ReturnType<typeof limitedResource>;
+
+/** Why a new object needs a quota that its namespace lacks; undefined if it does not. */
+export function missingQuota(
+  limited: readonly LimitedResource[],
+  quotas: readonly ResourceQuota[],
+  { resource, object }: { readonly resource: Resource; readonly object: KubeObject },
+): string | undefined {
+  const isCovered = (name: string): boolean =>
+    quotas.some((quota) => {
+      const { scopes = [], scopeSelector } = quota.spec;
+      const names = [...scopes, ...(scopeSelector?.matchExpressions ?? []).map(({ scopeName }) => scopeName)];
+      return names.includes(name) && isInScope(quota, resource, object);
+    });
+  const uncovered = limited
+    .flatMap((one) => (one.resource === resource.plural ? one.matchScopes : []))
+    .filter((one) => isInScope({ spec: { scopeSelector: { matchExpressions: [one] } } }, resource, object))
+    .filter(({ scopeName }) => !isCovered(scopeName))
+    .map(({ scopeName, operator, values }) => `{${scopeName} ${operator} [${values.join(' ')}]}`);
+  return uncovered.length === 0 ? undefined : `insufficient quota to match these scopes: [${uncovered.join(' ')}]`;
+}
