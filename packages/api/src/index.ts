@@ -140,7 +140,7 @@ export { flowSchemas } from './kinds/flowcontrol/flow-schema.ts';
 export { priorityLevelConfigurations } from './kinds/flowcontrol/priority-level.ts';
 export { ingressClasses } from './kinds/networking/ingress-class.ts';
 export { runtimeClasses } from './kinds/node/runtime-class.ts';
-export { priorityClasses } from './kinds/scheduling/priority-class.ts';
+export { priorityClasses, userPriorityMax } from './kinds/scheduling/priority-class.ts';
 export { storageClasses } from './kinds/storage/storage-class.ts';
 export { deepEqual, inOrder } from './object-rules.ts';
 export { listModel } from './object.ts';

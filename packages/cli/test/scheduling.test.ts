@@ -51,13 +51,13 @@ t.test('a simulation says where pods would go, and how many more fit', async (t)
 });
 
 /** The output of a simulation of the manifest on the snapshot above, with these further items. */
-async function simulated(t: Test, objects: string, items = ''): Promise<string> {
+async function simulated(t: Test, objects: string, items = '', ...flags: string[]): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'simulate-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const [file, filename] = [join(directory, 'snapshot.yaml'), join(directory, 'manifest.yaml')];
   await writeFile(file, snapshot + items);
   await writeFile(filename, objects);
-  const args = [flotilla, 'simulate', '--snapshot', file, '-f', filename];
+  const args = [flotilla, 'simulate', '--snapshot', file, '-f', filename, ...flags];
   return (await promisify(execFile)(process.execPath, args)).stdout;
 }
 
@@ -196,3 +196,21 @@ t.test(
     t.match(await simulated(t, plain, admitting), /All 1 fit, and 3 more like the last one\.$/m);
   },
 );
+
+t.test('a changed Deployment replaces its own pods, and its priority class decides whom it evicts', async (t) => {
+  const running = `
+- {apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: high}, value: 10}
+- apiVersion: v1
+  kind: Pod
+  metadata:
+    {name: web-1-x, namespace: default, labels: {pod-template-hash: "1"},
+     ownerReferences: [{apiVersion: apps/v1, kind: ReplicaSet, name: web-1, uid: u, controller: true}]}
+  spec: {nodeName: b, priority: 10, containers: [{name: c, resources: {requests: {cpu: "1"}}}]}
+`;
+  const urgent = manifest(3).replace('spec: {containers', 'spec: {priorityClassName: high, containers');
+  const result: unknown = JSON.parse(await simulated(t, urgent.replace('300m', '"1"'), running, '-o', 'json'));
+  t.match(result, {
+    pods: [{ node: 'b' }, { node: 'a' }, { node: 'a' }],
+    evictions: [{ pod: 'default/there', node: 'a', afterwards: { outcome: 'gone' } }],
+  });
+});

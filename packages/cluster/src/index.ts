@@ -11,7 +11,13 @@ export { localSpec } from './config/local-spec.ts';
 export { drawPorts } from './config/ports.ts';
 export { type ManagedComponent, createComponentManager } from './manager/component-manager.ts';
 export { type ProcessEvent, type SupervisedProcess, startSupervisedProcess } from './manager/supervised-process.ts';
-export { configFileOf, defaultConfigName, packageFiles, shippedConfig } from './package-files.ts';
+export {
+  configFileOf,
+  defaultConfigName,
+  packageFiles,
+  schedulerConfigFileOf,
+  shippedConfig,
+} from './package-files.ts';
 export { type CertificateSpec, certificateFiles, ensureClusterCertificates } from './pki/cluster-certificates.ts';
 export { writeKubeconfig } from './pki/credentials.ts';
 export {

@@ -23,8 +23,13 @@ export function shippedConfig(name: string): string {
 }
 
 /** Resolves `--config`: a path, or the name of a shipped config such as `local`. A file of that name takes precedence. */
-export function configFileOf(given: string): string {
+export const configFileOf = (given: string): string => fileOrShipped(given, shippedConfig(given));
+
+/** Resolves `--scheduler-config` in the same way: `packing` is shipped. */
+export const schedulerConfigFileOf = (given: string): string =>
+  fileOrShipped(given, shippedConfig(`schedulers/${given}`));
+
+function fileOrShipped(given: string, shipped: string): string {
   if (!/^[a-z]+$/.test(given) || statSync(given, { throwIfNoEntry: false })?.isFile() === true) return given;
-  const shipped = shippedConfig(given);
   return existsSync(shipped) ? shipped : given;
 }

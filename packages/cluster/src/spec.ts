@@ -18,6 +18,8 @@ export interface ClusterSpec {
    */
   readonly authentication: 'certificates' | 'tokens';
   readonly apiServer: ApiServerSpec;
+  /** Absolute path of a KubeSchedulerConfiguration. Default: Kubernetes' default profile. */
+  readonly schedulerConfig?: string | undefined;
   /** Enabled controllers, in the syntax of `--controllers`. */
   readonly controllers: readonly string[];
   /** The gRPC client of the scheduler and the controller manager. Default: theirs, `grpc-js`. */

@@ -26,7 +26,7 @@ ports: auto
 `;
 
 void t.test('every config of the repository is valid and named as its file', (t) => {
-  const files = readdirSync(configs);
+  const files = readdirSync(configs).filter((file) => file.endsWith('.yaml'));
   t.ok(files.includes('local.yaml') && files.includes('single.yaml'));
   for (const file of files) t.equal(`${loadClusterConfig(join(configs, file)).name}.yaml`, file);
   t.end();
@@ -83,7 +83,7 @@ scheduler: 2
     'test.yaml:5: brain.members[1].port is not known here; known are name, clientPort, peerPort',
     'test.yaml:6: apiServers must be a list of 1 to 16 entries',
     'test.yaml:8: network.podRange must be a range of loopback addresses such as 127.10.0.0/16, not "10.0.0.0/8"',
-    'test.yaml:9: scheduler is not known here; known are name, processes, restart, ports, apiLoadBalancer, brain, apiServers, apiServerFlags, schedulers, controllers, dns, kubelets, metricsPorts, runtime, dualStack, images, electionTtlSeconds, nodes, network',
+    'test.yaml:9: scheduler is not known here; known are name, processes, restart, ports, apiLoadBalancer, brain, apiServers, apiServerFlags, admissionConfig, schedulerConfig, initialObjects, schedulers, controllers, dns, kubelets, metricsPorts, runtime, dualStack, images, electionTtlSeconds, nodes, network',
   ]);
   t.end();
 });

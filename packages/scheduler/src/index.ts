@@ -9,7 +9,7 @@ export {
 } from './config/configuration.ts';
 export { type NodeExplanation, explainPod } from './explain/explain-pod.ts';
 export { amountText, nearestMiss } from './explain/nearest-miss.ts';
-export { type ComingPod, type Simulation, type SimulationInput, simulate } from './explain/simulate.ts';
+export { profileFor, profilesOf } from './explain/profiles.ts';
 export {
   type ClusterSnapshot,
   contextOf,
@@ -42,4 +42,9 @@ export { NodeTable } from './nodes/node-table.ts';
 export type { ResourceColumn } from './nodes/resource-columns.ts';
 export { schedulerOptionTable } from './options.ts';
 export { type SchedulingQueue, type SchedulingQueueOptions, createSchedulingQueue } from './queue/scheduling-queue.ts';
+export { type Compaction, type Packer, compact, packerOf } from './simulation/compaction.ts';
+export type { Failure } from './simulation/failures.ts';
+export { type Change, type ComingPod, type Question, type Simulation, simulate } from './simulation/simulate.ts';
+export type { Outcome } from './simulation/simulated-scheduler.ts';
+export type { NodeUsage } from './simulation/usage.ts';
 export { type RunningScheduler, type StartSchedulerOptions, startScheduler } from './start.ts';

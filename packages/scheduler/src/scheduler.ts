@@ -187,7 +187,7 @@ class Term {
     const result = runPostFilters(attempt, { pod, nodes: this.#nodes, diagnosis, promisedNode, check });
     if (result?.outcome === 'nominate') {
       this.#view.nominate(pod, result.node);
-      this.#options.metrics?.preempted(result.victims);
+      this.#options.metrics?.preempted(result.victims.length);
       this.#inBackground(this.#makeRoom(key, result));
     } else if (promisedNode !== undefined && result?.keepNomination !== true) {
       this.#view.nominate(pod, undefined);

@@ -144,6 +144,11 @@ export function chooseNode(choice: ClusterChoice): string | undefined {
   return state && readMachineRecord(state)?.nodeName;
 }
 
+/** The KubeSchedulerConfiguration of the local cluster that a kubeconfig belongs to, if it has one. */
+export function schedulerConfigOf(kubeconfig: string): string | undefined {
+  return readRunning(stateDirectoryAt(dirname(resolve(kubeconfig))).running)?.schedulerConfig;
+}
+
 /** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */
 function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== defaultStateBase;

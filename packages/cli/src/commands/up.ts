@@ -4,6 +4,7 @@ import {
   OperatingError,
   type TaskGroup,
   createTaskGroup,
+  messageOf,
   silentLogger,
   systemClock,
   systemRandomness,
@@ -51,6 +52,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   const startedMs = systemClock.monotonicMs();
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
   const config = withRegistries(loadClusterConfig(configFile), options.registries);
+  const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
   const onProgress = (progress: Progress): void =>
     screen.print(`${seconds().padStart(6)} s  ${progressText(progress)}`);
   const system = { clock: systemClock, randomness: systemRandomness, logger: silentLogger };
@@ -71,7 +73,11 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
         const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
-        if (manifests.length > 0) await applyTo(cluster, manifests, screen);
+        // What users have stored, such as a webhook, may reject these. That must not keep the cluster from starting.
+        await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
+          screen.print(`Warning: ${config.initialObjects}: ${messageOf(error)}`),
+        );
+        await applyTo(cluster, manifests, { tell: screen.print });
         await show({ ...cluster, name: config.name, greeting }, { ...options, screen, following });
       },
     );
@@ -105,14 +111,18 @@ function progressText(progress: Progress): string {
   return `${event.name} ${event.how}${again}`;
 }
 
-async function applyTo({ state }: LocalCluster, manifests: readonly Manifest[], { print }: LiveScreen): Promise<void> {
+async function applyTo(
+  { state }: LocalCluster,
+  manifests: readonly Manifest[],
+  options: { readonly tell: (line: string) => void; readonly onlyCreates?: boolean },
+): Promise<void> {
+  if (manifests.length === 0) return;
   const [{ openKubeConnection }, { applyManifests }] = await Promise.all([
     import('@flotilla/sdk'),
     import('./verbs.ts'),
   ]);
   const connection = await openKubeConnection(state.kubeconfig);
-  await applyManifests(connection, manifests, { namespace: 'default', tell: print });
-  connection.close();
+  await applyManifests(connection, manifests, { namespace: 'default', ...options }).finally(() => connection.close());
 }
 
 interface ShownCluster extends LocalCluster {

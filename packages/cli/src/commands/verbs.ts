@@ -114,19 +114,23 @@ function namespaceOf(row: Fields): string {
 export async function applyManifests(
   connection: KubeConnection,
   manifests: readonly Manifest[],
-  options: { namespace: string; tell: (line: string) => void },
+  options: { namespace: string; tell: (line: string) => void; onlyCreates?: boolean },
 ): Promise<void> {
   const resources = await discoverResources(connection);
   for (const manifest of manifests) {
     const resource = findKind(resources, manifest.apiVersion, manifest.kind);
     const namespace = manifest.namespace ?? options.namespace;
-    options.tell(
-      `${label(resource, manifest.name)} ${await applyOne(connection, resource, { ...manifest, namespace })}`,
-    );
+    const verb = await applyOne(connection, resource, { ...manifest, namespace }, options);
+    if (verb !== undefined) options.tell(`${label(resource, manifest.name)} ${verb}`);
   }
 }
 
-async function applyOne(connection: KubeConnection, resource: ApiResource, manifest: Manifest): Promise<string> {
+async function applyOne(
+  connection: KubeConnection,
+  resource: ApiResource,
+  manifest: Manifest,
+  { onlyCreates = false },
+): Promise<string | undefined> {
   const { name, namespace, object } = manifest;
   const path = resourcePath(resource, { name, namespace });
   const query = '?fieldManager=flotilla&fieldValidation=Strict';
@@ -138,6 +142,7 @@ async function applyOne(connection: KubeConnection, resource: ApiResource, manif
     return 'created';
   }
   const before = versionOf(successful(present));
+  if (onlyCreates) return undefined;
   const patch = (type: string) =>
     connection.send({ method: 'PATCH', path: path + query, body: { type, value: object } });
   const strategic = await patch('application/strategic-merge-patch+json');

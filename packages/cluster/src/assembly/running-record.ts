@@ -8,6 +8,7 @@ export function runningRecord(input: ClusterInput, configFile: string): RunningC
   return {
     cluster: spec.name,
     configFile,
+    schedulerConfig: spec.schedulerConfig,
     pid: process.pid,
     identity: processIdentity(process.pid) ?? '',
     server: apiUrl(input),

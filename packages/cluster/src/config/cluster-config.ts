@@ -65,6 +65,11 @@ export const clusterConfigSchema = mapping({
   apiServers: list(mapping({ name, port }), 1, 16),
   /** Extra flags for each API server. `{name}` stands for the server's name. */
   apiServerFlags: v.nullish(list(flag, 0, 100), []),
+  /** This and the next two are paths, which start at the config's directory. */
+  admissionConfig: v.nullish(text(/./, 'the path of an AdmissionConfiguration')),
+  schedulerConfig: v.nullish(text(/./, 'the path of a KubeSchedulerConfiguration')),
+  /** Each start creates those that are missing. */
+  initialObjects: v.nullish(text(/./, 'the path of a manifest')),
   schedulers: v.nullish(integer(0, 16), 1),
   controllers: v.nullish(integer(0, 16), 1),
   /** Number of DNS servers. Only the sandbox runtime uses them. */

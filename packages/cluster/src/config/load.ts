@@ -30,11 +30,15 @@ export function parseClusterConfig(source: string, file: string): ClusterConfig 
     message,
   }));
   if (result.success) {
-    const { name, images } = result.output;
+    const { name, images, admissionConfig, schedulerConfig, initialObjects } = result.output;
+    const absolute = (path: string | null | undefined) => path && resolve(dirname(file), path);
     const config = {
       ...result.output,
       name: name ?? basename(file).replace(/\.ya?ml$/, ''),
-      images: { ...images, registries: images.registries && resolve(dirname(file), images.registries) },
+      images: { ...images, registries: absolute(images.registries) },
+      admissionConfig: absolute(admissionConfig),
+      schedulerConfig: absolute(schedulerConfig),
+      initialObjects: absolute(initialObjects),
     };
     validateConfig(config, (path, message) => problems.push({ path, message }));
     if (problems.length === 0) return config;

@@ -50,7 +50,12 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Clu
     ],
     store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs },
     authentication: 'certificates',
-    apiServer: { certSans: [loopback, gateway.host, ...apiServices], flags: config.apiServerFlags },
+    apiServer: {
+      certSans: [loopback, gateway.host, ...apiServices],
+      flags: config.apiServerFlags,
+      ...(config.admissionConfig && { options: { 'admission-control-config-file': config.admissionConfig } }),
+    },
+    schedulerConfig: config.schedulerConfig ?? undefined,
     controllers: ['*'],
     runtime: { ...runtime, keepPods },
     images: { fallback: images.fallback, registries: images.registries ?? undefined },

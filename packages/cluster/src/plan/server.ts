@@ -198,6 +198,7 @@ export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<type
   const { name } = machine.server.scheduler;
   const options: OptionsOf<typeof scheduler> = {
     kubeconfig: kubeconfigOf(input, schedulerIdentity),
+    ...(spec.schedulerConfig !== undefined && { config: spec.schedulerConfig }),
     identity: name,
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
     ...monitoringOptions(input, { name, address: machine.address, serving: 'apiserver' }),

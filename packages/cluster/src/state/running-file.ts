@@ -19,6 +19,8 @@ export interface RunningProcess {
 export interface RunningCluster {
   readonly cluster: string;
   readonly configFile: string;
+  /** The schedulers' KubeSchedulerConfiguration, for `why` and `simulate`. */
+  readonly schedulerConfig?: string | undefined;
   /** The supervisor's PID. */
   readonly pid: number;
   readonly identity: string;

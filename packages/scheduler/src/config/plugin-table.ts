@@ -2,6 +2,7 @@
  * The plugins of kube-scheduler: their names, arguments and constructors, in the order of kube-scheduler. The order decides which
  * reason is reported when several plugins refuse a node.
  */
+import { userPriorityMax } from '@flotilla/api';
 import {
   type Path,
   type Report,
@@ -194,6 +195,7 @@ export const pluginTable: readonly TableEntry[] = [
       {
         minCandidateNodesPercentage: optional(percentage, 10),
         minCandidateNodesAbsolute: optional(integer({ min: 0, max: 1_000_000 }), 100),
+        productionPriority: optional(integer({ min: 0, max: userPriorityMax }), undefined),
       },
       (context, args) => defaultPreemption(context, args),
     ),

@@ -48,11 +48,11 @@ export interface UnschedulablePod {
 }
 
 export type PostFilterResult =
-  /** The pod is nominated to a node. `makeRoom` evicts the `victims` while other pods are scheduled. */
+  /** The pod is nominated to a node. `freeCapacity` evicts the `victims` while other pods are scheduled. */
   | {
       readonly outcome: 'nominate';
       readonly node: string;
-      readonly victims: number;
+      readonly victims: readonly Pod[];
       freeCapacity(signal: AbortSignal): Promise<void>;
     }
   /**

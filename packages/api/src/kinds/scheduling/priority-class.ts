@@ -8,7 +8,7 @@ import { oneOf } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
-const userPriorityMax = 1_000_000_000;
+export const userPriorityMax = 1_000_000_000;
 /** Kubernetes' own classes have higher values than users may choose. */
 const systemClasses: Readonly<Record<string, number>> = {
   'system-cluster-critical': 2_000_000_000,

@@ -1,17 +1,26 @@
 /**
- * Admission without a server, for `flotilla simulate`: the plugins that affect a new pod's resource requests and
- * placement.
+ * Admission without a server, for `flotilla simulate`: the plugins that affect a new pod's resource requests,
+ * priority and placement.
  */
-import { type Kind, type KubeObject, type Pod, limitRanges, pods, runtimeClasses } from '@flotilla/api';
+import {
+  type Kind,
+  type KubeObject,
+  type Pod,
+  limitRanges,
+  pods,
+  priorityClasses,
+  runtimeClasses,
+} from '@flotilla/api';
 import { anonymous } from '../../request/user.ts';
 import type { AdmissionAttributes, ClusterReader } from '../plugin.ts';
 import { limitRanger } from './limit-ranger.ts';
+import { priority } from './priority.ts';
 import { runtimeClass } from './runtime-class.ts';
 
-const plugins = [limitRanger, runtimeClass];
+const plugins = [limitRanger, priority, runtimeClass];
 
 /** The kinds that `foreseenPod` reads. */
-export const foreseeingKinds: readonly Kind[] = [limitRanges, runtimeClasses];
+export const foreseeingKinds: readonly Kind[] = [limitRanges, priorityClasses, runtimeClasses];
 
 /** The pod as it would be stored in a cluster with these objects. @throws ApiError if admission would reject it. */
 export async function foreseenPod(pod: Pod, objects: readonly KubeObject[]): Promise<Pod> {

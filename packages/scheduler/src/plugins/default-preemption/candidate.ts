@@ -31,16 +31,16 @@ function byImportance(a: Place, b: Place): number {
 }
 
 /**
- * Finds the fewest pods of lower priority that must be evicted so that the pod fits. All pods of lower priority are
+ * Finds the fewest pods with a priority under `below` that must be evicted so that the pod fits. All such pods are
  * first removed from the table. If the pod fits then, each one is put back, the most important first, and stays if the
  * pod still fits.
  */
 export function candidateOn(
   row: number,
-  { pod, nodes, check }: UnschedulablePod,
-  budgets: readonly PodDisruptionBudget[],
+  { nodes, check }: UnschedulablePod,
+  { budgets, below }: { readonly budgets: readonly PodDisruptionBudget[]; readonly below: number },
 ): Candidate | PluginRejection {
-  const lower = [...nodes.podsOn(row)].filter((place) => priorityOf(place.pod) < priorityOf(pod)).sort(byImportance);
+  const lower = [...nodes.podsOn(row)].filter((place) => priorityOf(place.pod) < below).sort(byImportance);
   if (lower.length === 0) return noVictims;
   return nodes.tryOut(({ add, remove }) => {
     lower.forEach(remove);

@@ -2,7 +2,7 @@
  * DefaultPreemption: a pod that fits nowhere takes the place of pods with lower priority. Of all nodes where that is possible it
  * takes the one where it does the least harm.
  */
-import { type Pod, podDisruptionBudgets, pods, timestamp } from '@flotilla/api';
+import { type Pod, podDisruptionBudgets, pods, timestamp, userPriorityMax } from '@flotilla/api';
 import { isConflict, isNotFound } from '@flotilla/api-client';
 import { countedReasons } from '../../framework/diagnosis.ts';
 import { priorityOf } from '../../framework/nominations.ts';
@@ -16,6 +16,11 @@ export interface DefaultPreemptionArgs {
   readonly minCandidateNodesPercentage?: number | undefined;
   /** The search does not end before it has this many candidates. Default: 100. */
   readonly minCandidateNodesAbsolute?: number | undefined;
+  /**
+   * Pods of at least this priority are preempted only by system-critical pods, as in Borg's production band. Not in
+   * kube-scheduler. Default: no such band.
+   */
+  readonly productionPriority?: number | undefined;
 }
 
 const notHelpful: PluginRejection = {
@@ -41,7 +46,11 @@ function isBeingHelped(
 
 export function defaultPreemption(
   context: PluginContext,
-  { minCandidateNodesPercentage = 10, minCandidateNodesAbsolute = 100 }: DefaultPreemptionArgs = {},
+  {
+    minCandidateNodesPercentage = 10,
+    minCandidateNodesAbsolute = 100,
+    productionPriority = Infinity,
+  }: DefaultPreemptionArgs = {},
 ): Plugin {
   const wantedCandidates = (nodes: number): number =>
     Math.max(Math.trunc((nodes * minCandidateNodesPercentage) / 100), minCandidateNodesAbsolute);
@@ -61,12 +70,14 @@ export function defaultPreemption(
   /** Looks at the nodes from a random one on. Ends early once there are enough candidates, one of them without violations. */
   const search = (unschedulable: UnschedulablePod, rows: readonly number[]) => {
     const budgets = context.cache(podDisruptionBudgets).list();
+    const priority = priorityOf(unschedulable.pod);
+    const below = priority > userPriorityMax ? priority : Math.min(priority, productionPriority);
     const candidates: Candidate[] = [];
     const rejections: PluginRejection[] = [];
     let hasHarmless = false;
     const start = Math.floor(context.randomness.next() * rows.length);
     for (let i = 0; i < rows.length; i++) {
-      const found = candidateOn(rows[(start + i) % rows.length] ?? -1, unschedulable, budgets);
+      const found = candidateOn(rows[(start + i) % rows.length] ?? -1, unschedulable, { budgets, below });
       if (!('victims' in found)) {
         rejections.push(found);
         continue;
@@ -97,7 +108,7 @@ export function defaultPreemption(
       return {
         outcome: 'nominate',
         node,
-        victims: best.victims.length,
+        victims: best.victims.map((victim) => victim.pod),
         async freeCapacity(signal) {
           await Promise.all(best.victims.map((victim) => end(victim.pod, { pod, node }, signal)));
         },

@@ -19,7 +19,7 @@ import { keyOf } from '@flotilla/api-client';
 import type { PluginContext } from '../framework/plugin.ts';
 import { claimStateOf } from '../plugins/volume-binding/claim-state.ts';
 import { hasProvisioner, volumeChooser } from '../plugins/volume-binding/node-volumes.ts';
-import { type ClusterSnapshot, contextOf } from './snapshot.ts';
+import { type ClusterSnapshot, contextOf } from '../explain/snapshot.ts';
 
 export class SimulatedVolumes {
   readonly #snapshot: ClusterSnapshot;

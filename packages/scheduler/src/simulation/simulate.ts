@@ -1,0 +1,146 @@
+/** Borg's Fauxmaster: applies a change to a snapshot of a cluster, and answers questions about the result. */
+import {
+  type Node,
+  type PersistentVolumeClaim,
+  type Pod,
+  isFinished,
+  isTerminating,
+  nodes as nodeKind,
+  pods as podKind,
+} from '@flotilla/api';
+import { keyOf } from '@flotilla/api-client';
+import { type ClusterSnapshot, nominationsOf, tableOf } from '../explain/snapshot.ts';
+import { type Compaction, compact, packerOf } from './compaction.ts';
+import { type Failure, failures } from './failures.ts';
+import {
+  type Outcome,
+  type SchedulerSetup,
+  SimulatedScheduler,
+  belongsToNode,
+  replacementOf,
+} from './simulated-scheduler.ts';
+import { SimulatedVolumes } from './simulated-volumes.ts';
+import { type NodeUsage, usageOf } from './usage.ts';
+
+/** A pod, and the claims that are created with it. */
+export interface ComingPod {
+  readonly pod: Pod;
+  readonly claims: readonly PersistentVolumeClaim[];
+  /** The node of the pod that it replaces. It stays there if it fits. */
+  readonly formerNode?: string | undefined;
+}
+
+export interface Change {
+  /** Claims that are created before the pods. */
+  readonly claims: readonly PersistentVolumeClaim[];
+  /** The keys of the existing pods that `pods` replace. */
+  readonly replaced: readonly string[];
+  readonly pods: readonly ComingPod[];
+  /** Creates the additional pods to count, numbered from 0; undefined to count none. */
+  readonly further: ((index: number) => ComingPod) | undefined;
+}
+
+export type Question = 'compaction' | 'failures';
+
+export interface SimulationInput extends SchedulerSetup {
+  /** The cluster that the profiles' plugins read. The simulation adds claims and volumes to it. */
+  readonly snapshot: ClusterSnapshot;
+  readonly change: Change;
+  readonly questions: readonly Question[];
+  /** The upper limit for `more`. */
+  readonly most: number;
+  readonly signal: AbortSignal;
+}
+
+export interface Simulation {
+  /** The pods of the change. */
+  readonly pods: readonly ({ readonly pod: string } & Outcome)[];
+  /** The existing pods that the change preempts, and what becomes of each. */
+  readonly evictions: readonly {
+    readonly pod: string;
+    readonly node: string;
+    readonly by: string;
+    readonly afterwards: Outcome;
+  }[];
+  /** How many further pods fit without preemption. */
+  readonly more: number | undefined;
+  /** After the change. */
+  readonly usage: readonly NodeUsage[];
+  readonly compaction: Compaction | undefined;
+  readonly failures: readonly Failure[] | undefined;
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` for a pod whose scheduler has no profile */
+export async function simulate(input: SimulationInput): Promise<Simulation> {
+  const { snapshot, change, questions, most, signal } = input;
+  const volumes = new SimulatedVolumes(snapshot);
+  for (const claim of [...change.claims, ...change.pods.flatMap(({ claims }) => claims)]) volumes.addClaim(claim);
+  // First, because placing a pod ties its new volumes to a node.
+  const compaction = questions.includes('compaction')
+    ? await compact({ ...input, ...cellAfter(input), pack: packerOf(input) })
+    : undefined;
+
+  const [nodes, nominations] = [tableOf(snapshot), nominationsOf(snapshot)];
+  const ending = [...nodes.placed()].filter(({ pod }) => isTerminating(pod)).map(({ key }) => key);
+  for (const key of [...ending, ...change.replaced]) {
+    nodes.removePod(key);
+    nominations.remove(key);
+  }
+  const scheduler = new SimulatedScheduler(nodes, input, nominations);
+  const placed = (pod: Pod, node: string): void => volumes.placed(pod, nodes.node(nodes.rowOf(node) ?? -1));
+  const answers = {
+    ...placeAll(change.pods, scheduler, placed),
+    usage: usageOf(nodes),
+    compaction,
+    failures: questions.includes('failures') ? await failures(scheduler, signal) : undefined,
+  };
+  if (!change.further) return { ...answers, more: undefined };
+  let more = 0;
+  for (; more < most; more++) {
+    const { pod, claims } = change.further(more);
+    for (const claim of claims) volumes.addClaim(claim);
+    const result = scheduler.place(pod);
+    if (result.outcome !== 'fits') break;
+    placed(pod, result.node);
+  }
+  return { ...answers, more };
+}
+
+/** All nodes, and all pods that want to run after the change, pending ones included. */
+function cellAfter({ snapshot: { caches }, change }: SimulationInput) {
+  const replaced = new Set(change.replaced);
+  // Each cache holds only objects of its own kind.
+  const staying = ((caches.get(podKind.plural)?.list() ?? []) as readonly Pod[])
+    .filter((pod) => !isFinished(pod) && !isTerminating(pod) && !replaced.has(keyOf(pod)))
+    .map((pod) => (belongsToNode(pod) ? pod : replacementOf(pod)));
+  const nodes = (caches.get(nodeKind.plural)?.list() ?? []) as readonly Node[];
+  return { nodes, pods: [...staying, ...change.pods.map(({ pod }) => pod)] };
+}
+
+function placeAll(
+  coming: readonly ComingPod[],
+  scheduler: SimulatedScheduler,
+  placed: (pod: Pod, node: string) => void,
+): Pick<Simulation, 'pods' | 'evictions'> {
+  const { nodes } = scheduler;
+  const stayed = new Map<string, Outcome>();
+  for (const { pod, formerNode: node = '' } of coming) {
+    const row = nodes.rowOf(node);
+    if (row === undefined || scheduler.checkFor(pod)(row)) continue;
+    nodes.putPod(keyOf(pod), pod, node);
+    placed(pod, node);
+    stayed.set(keyOf(pod), { outcome: 'fits', node });
+  }
+  const moving = coming.map(({ pod }) => pod).filter((pod) => !stayed.has(keyOf(pod)));
+  const { outcomes, evictions } = scheduler.settle(moving, placed);
+  const outcomeOf = (pod: Pod): Outcome => outcomes.get(keyOf(pod)) ?? stayed.get(keyOf(pod)) ?? { outcome: 'gone' };
+  return {
+    pods: coming.map(({ pod }) => ({ pod: keyOf(pod), ...outcomeOf(pod) })),
+    evictions: evictions.map(({ victim, node, preemptor }) => ({
+      pod: keyOf(victim),
+      node,
+      by: keyOf(preemptor),
+      afterwards: outcomeOf(victim),
+    })),
+  };
+}

@@ -1,0 +1,26 @@
+/** How full the nodes of a table are. */
+import type { NodeTable } from '../nodes/node-table.ts';
+
+export interface ResourceUsage {
+  readonly requested: number;
+  readonly allocatable: number;
+}
+
+export interface NodeUsage {
+  readonly node: string;
+  readonly pods: number;
+  /** Millicores. */
+  readonly cpu: ResourceUsage;
+  /** Bytes. */
+  readonly memory: ResourceUsage;
+}
+
+export function usageOf(nodes: NodeTable): readonly NodeUsage[] {
+  return [...nodes.rows()].map((row) => {
+    const of = (resource: string): ResourceUsage => ({
+      requested: nodes.resource(resource)?.requested[row] ?? 0,
+      allocatable: nodes.resource(resource)?.allocatable[row] ?? 0,
+    });
+    return { node: nodes.nameOf(row), pods: nodes.podCount(row), cpu: of('cpu'), memory: of('memory') };
+  });
+}
