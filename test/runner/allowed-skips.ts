@@ -27,6 +27,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
   {
     reason: 'runs at the full size: make test-long',
     files: [
+      'cell/cell.long.test.ts',
       'ci-jobs.long.test.ts',
       'cli/test/up.long.test.ts',
       'cluster/failover.long.test.ts',

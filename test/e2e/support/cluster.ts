@@ -24,6 +24,10 @@ export interface Teardown {
 export interface ClusterShape {
   /** Runs `flotilla up` without a config, so the fields that a config holds have no effect. Default: false. */
   readonly isDefault?: boolean;
+  /** The name of a shipped config to run, with the same consequence. */
+  readonly shipped?: string;
+  /** A whole config, which takes the place of the shipped one of its name. */
+  readonly config?: object;
   readonly processes?: 'separate' | 'one';
   readonly brains?: number;
   /** Whether the store speaks TLS. Default: true. */
@@ -130,6 +134,8 @@ export interface Cluster {
   kubectlJson(...args: string[]): Promise<unknown>;
   /** The command `flotilla`, as the user of the cluster. */
   flotilla(...args: string[]): Promise<Output>;
+  /** A command line, as the user of the cluster and in its directory. */
+  shell(command: string): Promise<Output>;
   /** With the variables of `etcdctl.env`. */
   etcdctl(...args: string[]): Promise<Output>;
   /** Everything that `flotilla up` printed. */
@@ -194,10 +200,11 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   const user = shape.keepsRoot === true ? {} : unprivilegedUser(flotillaCommand, shape.uid);
   const configFile = join(directory, 'e2e.yaml');
   const registries = shape.registries === undefined ? [] : ['--registries', shape.registries];
-  const configFlags = shape.isDefault === true ? registries : ['--config', configFile];
-  const state = join(directory, '.flotilla', shape.isDefault === true ? 'single' : 'e2e');
+  const configFlags =
+    shape.isDefault === true ? registries : ['--config', shape.config ? configFile : (shape.shipped ?? configFile)];
+  const state = join(directory, '.flotilla', shape.isDefault === true ? 'single' : (shape.shipped ?? 'e2e'));
   const [runningFile, kubeconfig] = [join(state, 'running.json'), join(state, 'kubeconfig')];
-  writeFileSync(configFile, stringify(configOf(shape, await claimLoopbackRange(t))), { mode: 0o644 });
+  writeFileSync(configFile, stringify(shape.config ?? configOf(shape, await claimLoopbackRange(t))), { mode: 0o644 });
   give(directory, user);
 
   let supervisor: ChildProcess | undefined;
@@ -285,7 +292,8 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
       return JSON.parse(stdout) as unknown;
     },
     flotilla: (...args) => run(process.execPath, [flotillaCommand, ...args]),
-    etcdctl: (...args) => run('sh', ['-c', '. .flotilla/e2e/etcdctl.env && exec etcdctl "$@"', 'sh', ...args]),
+    etcdctl: (...args) => run('sh', ['-c', '. "$0" && exec etcdctl "$@"', join(state, 'etcdctl.env'), ...args]),
+    shell: (command) => run('sh', ['-c', command]),
     printed: () => printed,
     stop,
     start,

@@ -1,0 +1,2 @@
+resources: [hello.yaml]
+replicas: [{ name: hello, count: 2 }]
