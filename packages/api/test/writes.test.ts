@@ -118,6 +118,43 @@ const rows: readonly Row[] = [
     { verb: 'merge', subresource: 'ephemeralcontainers', body: { spec: { hostname: 'h' } } },
     ['metadata.managedFields.1.fieldsV1', { 'f:spec': { 'f:hostname': {} } }],
   ],
+  [
+    'a resize does not set a grace period',
+    pod,
+    { verb: 'merge', subresource: 'resize', body: { metadata: { deletionGracePeriodSeconds: 1 } } },
+    /field is immutable/u,
+  ],
+  [
+    'a wrong deadline is reported before other changes',
+    pod,
+    { verb: 'merge', body: { spec: { activeDeadlineSeconds: -1, hostname: 'h' } } },
+    /^(?!.*may not change).*must be between 0 and/u,
+  ],
+  [
+    'a lifecycle goes with its stop signal',
+    pod,
+    { verb: 'strategic', body: { spec: { containers: [{ name: 'c', lifecycle: { stopSignal: 'SIGHUP' } }] } } },
+    ['spec.containers.0.lifecycle', undefined],
+  ],
+  [
+    'a variable is checked though a later one hides it',
+    objectOf('admissionregistration.k8s.io/v1 ValidatingAdmissionPolicy', {
+      spec: {
+        matchConstraints: {
+          resourceRules: [{ apiGroups: [''], apiVersions: ['v1'], resources: ['a'], operations: ['*'] }],
+        },
+        validations: [{ expression: 'true' }],
+      },
+    }),
+    { verb: 'merge', body: { spec: { variables: ['x', '1'].map((expression) => ({ name: 'v', expression })) } } },
+    /undeclared reference/u,
+  ],
+  [
+    'bytes may be a list of numbers',
+    objectOf('v1 Secret', {}),
+    { verb: 'merge', body: { data: { a: [97] } } },
+    ['data.a', 'YQ=='],
+  ],
   ['health is reported for requested resources', pod, health({ name: 'a.b/gpu' }), /container's resource requests/u],
   ['health is reported for own claims', pod, health({ name: 'claim:a' }), /container's resource claims/u],
   ['health has three values', pod, health({ name: 'cpu', resources: [{ resourceID: 'a' }] }), /health: Unsupported/u],

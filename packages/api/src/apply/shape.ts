@@ -136,7 +136,7 @@ export function keyElement({ keys, item }: Extract<Shape, { type: 'items' }>, va
   const pairs: [string, unknown][] = [];
   for (const key of [...keys].sort()) {
     // A null key still counts as a key. Validation then reports the wrong type.
-    const given = value[key] ?? schema.fields[key]?.initial ?? schema.fields[key]?.unset ?? value[key];
+    const given = value[key] === undefined ? (schema.fields[key]?.initial ?? schema.fields[key]?.unset) : value[key];
     if (given !== undefined) pairs.push([key, given]);
   }
   return pairs.length === 0 ? undefined : `k:${JSON.stringify(Object.fromEntries(pairs))}`;

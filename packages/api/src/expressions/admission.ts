@@ -109,6 +109,8 @@ export interface PolicyScope {
   readonly texts: Scope;
   /** `variables.name` → the compiled variable, which may refer to earlier variables. */
   readonly variables: ReadonlyMap<string, Compiled>;
+  /** The compiled variables by their index, also those that a later one of the same name hides. */
+  readonly declared: readonly Compiled[];
 }
 
 interface PolicySpec {
@@ -136,13 +138,15 @@ export function policyScope({ paramKind, variables = [] }: PolicySpec, typed = u
   const patching = scopeWith(names, { get: patchType });
   const scope = { ...patching, functions: joinFunctions(patching.functions, patchFunctions) };
   const compiled = new Map<string, Compiled>();
+  const declared: Compiled[] = [];
   for (const { name, expression } of variables) {
     const variable = compileExpression(expression, scope);
+    declared.push(variable);
     const type = isProgram(variable) ? variable.type : types.dyn;
     compiled.set(`variables.${name}`, variable);
     known.set(name, type);
     names.set(`variables.${name}`, type);
     namesOfTexts.set(`variables.${name}`, type);
   }
-  return { scope, texts: scopeWith(namesOfTexts), variables: compiled };
+  return { scope, texts: scopeWith(namesOfTexts), variables: compiled, declared };
 }

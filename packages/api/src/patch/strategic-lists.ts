@@ -111,7 +111,7 @@ export function mergeScalarLists(
   checkOrder(items, order);
   const gone = new Set(deleted);
   const kept = target.filter((item) => !gone.has(item));
-  const merged = [...new Set([...kept, ...items])];
+  const merged = items.length === 0 ? kept : [...new Set([...kept, ...items])];
   return ordered(merged, { live: target, order, keyOf: (item) => item });
 }
 

@@ -91,7 +91,7 @@ function mergeList(
   const deleted = listDirective(patch, `${deleteItemsPrefix}${key}`) ?? [];
   if (!patchStrategy.includes('merge')) {
     const gone = new Set(deleted);
-    return given === undefined ? target.filter((item) => !gone.has(item)) : withoutDirectives(items);
+    return given === undefined ? target.filter((item) => !gone.has(item)) : items;
   }
   const order = listDirective(patch, `${setOrderPrefix}${key}`);
   if (patchMergeKey === undefined) {

@@ -94,7 +94,8 @@ function defaultVariable(variable: EnvVar): EnvVar {
 }
 
 /** The stop signal is dropped, as in Kubernetes while its gate `ContainerStopSignals` is off. */
-function defaultLifecycle({ postStart, preStop }: Lifecycle): Lifecycle {
+function defaultLifecycle({ postStart, preStop, stopSignal }: Lifecycle): Lifecycle | undefined {
+  if (stopSignal !== undefined && !postStart && !preStop) return undefined;
   return {
     ...(postStart && { postStart: defaultHandler(postStart) }),
     ...(preStop && { preStop: defaultHandler(preStop) }),

@@ -62,11 +62,15 @@ function gateErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   );
 }
 
+const deadlineMaxSeconds = 2 ** 31 - 1;
+
 /** A deadline may be shortened, but never extended or removed. */
 function deadlineErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   const field = 'spec.activeDeadlineSeconds';
   const { activeDeadlineSeconds: before } = old;
   const { activeDeadlineSeconds: after } = spec;
+  if (after !== undefined && (after < 0 || after > deadlineMaxSeconds))
+    return [invalid(field, after, `must be between 0 and ${deadlineMaxSeconds}, inclusive`)];
   if (before === undefined) return [];
   if (after === undefined) return [invalid(field, after, 'must not update from a positive integer to nil value')];
   return after > before ? [invalid(field, after, 'must be less than or equal to previous value')] : [];
@@ -108,8 +112,11 @@ export function validatePodUpdate({ spec }: Pod, { spec: old }: Pod): readonly F
       return [forbidden(`spec.${list}`, 'pod updates may not add or remove containers')];
     }
   }
+  const deadline = deadlineErrors(spec, old);
+  // As in Kubernetes, a wrong deadline is the only error.
+  if (deadline.length > 0 && spec.activeDeadlineSeconds !== undefined) return deadline;
   return [
-    ...deadlineErrors(spec, old),
+    ...deadline,
     ...tolerationErrors(spec, old),
     ...gateErrors(spec, old),
     ...narrowingErrors(spec, old),

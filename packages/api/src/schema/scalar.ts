@@ -44,7 +44,11 @@ function isInt32(value: unknown): value is number {
 
 const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/u;
 
+const isByte = (value: unknown): boolean => typeof value === 'number' && value === (value & 0xff);
+
+/** Go also takes a list of numbers. */
 function decodeBytes(value: unknown): string | undefined {
+  if (Array.isArray(value) && value.every(isByte)) return Buffer.from(value as number[]).toString('base64');
   if (typeof value !== 'string') return undefined;
   const compact = value.replace(/[\r\n]/gu, '');
   if (base64.test(compact)) return compact;

@@ -1,5 +1,5 @@
 /** Admission policies: rules in CEL that judge or change objects before they are stored. */
-import { isKeyword, isProgram, types } from '@flotilla/cel';
+import { type Compiled, isKeyword, isProgram, types } from '@flotilla/cel';
 import {
   conditionScope,
   conditionScopeWithParams,
@@ -60,8 +60,7 @@ function paramKindErrors({ apiVersion = '', kind = '' }: v1.ParamKind, path: str
   ];
 }
 
-function variableErrors({ name, expression }: Variable, path: string, { variables }: PolicyScope) {
-  const compiled = variables.get(`variables.${name}`);
+function variableErrors({ name, expression }: Variable, path: string, compiled: Compiled | undefined) {
   const isIdentifier = /^[_a-zA-Z][_a-zA-Z0-9]*$/u.test(name) && !isKeyword(name);
   return [
     ...(name === '' || isIdentifier ? notEmpty(`${path}.name`, name, 'name is not specified') : []),
@@ -85,7 +84,9 @@ function policyErrors(spec: Policy, scope: PolicyScope): readonly FieldError[] {
       'spec.matchConditions',
       spec.paramKind ? conditionScopeWithParams : conditionScope,
     ),
-    ...each(spec.variables, 'spec.variables', (variable, path) => variableErrors(variable, path, scope)),
+    ...each(spec.variables, 'spec.variables', (variable, path, index) =>
+      variableErrors(variable, path, scope.declared[index]),
+    ),
   ];
 }
 

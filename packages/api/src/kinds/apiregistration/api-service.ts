@@ -6,7 +6,7 @@ import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import type { APIService, APIServiceCondition } from '../../object.ts';
-import { withResetMetadata } from '../../object-rules.ts';
+import { withMetadata, withResetMetadata } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { each, formatted, notEmpty } from '../../validation/checks.ts';
 import { fixedNameErrors, invalidAll } from '../../validation/metadata.ts';
@@ -124,7 +124,8 @@ export const apiServices = defineKind<APIService>({
   strategy: {
     allowUnconditionalUpdate: false,
     statusKeeps: [['metadata']],
-    prepareForStatusUpdate: withResetMetadata,
+    prepareForStatusUpdate: (object, old) =>
+      withMetadata(withResetMetadata(object, old), { deletionTimestamp: object.metadata.deletionTimestamp }),
     prepareForCreate: (object) =>
       object.spec.service
         ? object

@@ -127,8 +127,13 @@ export function toV1(stored: V2): V1 {
 
 function statusFromV1({ metadata, status }: V1): NonNullable<V2['status']> {
   const { annotations = {} } = metadata;
-  const { currentCPUUtilizationPercentage: use, ...counts } = status ?? { currentReplicas: 0, desiredReplicas: 0 };
-  const cpu = { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: use } } };
+  const {
+    currentCPUUtilizationPercentage: use,
+    currentReplicas,
+    ...counts
+  } = status ?? { currentReplicas: 0, desiredReplicas: 0 };
+  // The annotation of v1 always has a value, so the same write would add one the next time.
+  const cpu = { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: use, averageValue: '0' } } };
   const all = parsedList(annotations[carried.currentMetrics], modelOf('autoscaling/v1', 'MetricStatus'));
   const conditions = parsedList(
     annotations[carried.conditions],
@@ -136,6 +141,7 @@ function statusFromV1({ metadata, status }: V1): NonNullable<V2['status']> {
   );
   return {
     ...counts,
+    ...(currentReplicas !== 0 && { currentReplicas }),
     currentMetrics: all?.map(currentFromV1) ?? (use === undefined ? [] : [cpu]),
     ...(conditions?.length && { conditions }),
   };

@@ -3,9 +3,8 @@ import type { Pod } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
 import type { Part } from '../../resource.ts';
-import { onlySpecOf } from './pod-part.ts';
+import { onlySpecOf, podPartErrors } from './pod-part.ts';
 
 const field = 'spec.ephemeralContainers';
 
@@ -30,6 +29,6 @@ export const ephemeralContainersPart: Part = {
     validate: (object: Pod, old: Pod) =>
       isMirrorPod(old)
         ? [forbidden('[]', 'static pods do not support ephemeral containers')]
-        : [...validatePodSpec(object.spec, 'spec', object.metadata), ...changeErrors(object, old)],
+        : [...podPartErrors(object, old), ...changeErrors(object, old)],
   },
 };

@@ -1,12 +1,21 @@
 /** The rules that all parts of a pod's spec with endpoints of their own share. */
 import type { Pod, PodSpec } from '../../object.ts';
-import { deepEqual, withMetadata } from '../../object-rules.ts';
+import type { FieldError } from '../../field-error.ts';
+import { deepEqual, withMetadata, withResetMetadata } from '../../object-rules.ts';
+import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
+import { validateMetadataUpdate } from '../../validation/metadata.ts';
+import { dnsSubdomainProblems } from '../../validation/names.ts';
 
-/** The old pod with another spec, whatever else was sent. */
+/** The old pod with another spec. Its metadata is treated as in a write to a status. */
 export function onlySpecOf({ metadata }: Pod, old: Pod, spec: PodSpec): Pod {
   const { generation = 0 } = old.metadata;
-  const { managedFields, resourceVersion } = metadata;
-  const isChanged = !deepEqual(spec, old.spec);
-  const kept = { managedFields, resourceVersion, generation: isChanged ? generation + 1 : generation };
-  return withMetadata({ ...old, spec }, kept);
+  const pod = withResetMetadata({ ...old, metadata, spec }, old);
+  return withMetadata(pod, { generation: deepEqual(spec, old.spec) ? generation : generation + 1 });
+}
+
+export function podPartErrors({ metadata, spec }: Pod, old: Pod): readonly FieldError[] {
+  return [
+    ...validateMetadataUpdate(metadata, old.metadata, { namespaced: true, nameRule: dnsSubdomainProblems }),
+    ...validatePodSpec(spec, 'spec', metadata),
+  ];
 }

@@ -4,10 +4,9 @@ import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, invalid, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { qosClassOf } from '../../pod/qos.ts';
-import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
 import type { Part } from '../../resource.ts';
 import { each } from '../../validation/checks.ts';
-import { onlySpecOf } from './pod-part.ts';
+import { onlySpecOf, podPartErrors } from './pod-part.ts';
 
 const resizable = ['cpu', 'memory'] as const;
 const sides = ['requests', 'limits'] as const;
@@ -82,7 +81,8 @@ function changeErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   );
 }
 
-function resizeErrors({ spec, metadata }: Pod, old: Pod): readonly FieldError[] {
+function resizeErrors(pod: Pod, old: Pod): readonly FieldError[] {
+  const { spec } = pod;
   if (isMirrorPod(old)) return [forbidden('[]', 'static pods cannot be resized')];
   if (old.spec.os?.name === 'windows') return [forbidden('[]', 'windows pods cannot be resized')];
   if (old.spec.resources) return [forbidden('[]', 'pods with pod-level resources cannot be resized')];
@@ -90,7 +90,7 @@ function resizeErrors({ spec, metadata }: Pod, old: Pod): readonly FieldError[] 
   // A kubelet that can resize reports the resources of each running container.
   const running = old.status?.containerStatuses?.find(({ state }) => state?.running);
   return [
-    ...validatePodSpec(spec, 'spec', metadata),
+    ...podPartErrors(pod, old),
     ...(qosClass === qosClassOf(spec)
       ? []
       : [invalid('spec', qosClass, 'Pod QOS Class may not change as a result of resizing')]),
