@@ -59,8 +59,14 @@ export function translator(real: JsonObject, ours: JsonObject): (request: Reques
     }
   };
   pair(real, ours, '');
+  // The name of the token volume is also part of keys in `managedFields`.
+  const [theirs, own] = [real, ours].map(
+    (object) => /kube-api-access-\w{5}/u.exec(JSON.stringify(object['spec'] ?? {}))?.[0],
+  );
+  const renamed = (leaf: unknown): unknown =>
+    theirs && own && typeof leaf === 'string' ? leaf.replace(theirs, own) : leaf;
   return (request) => ({
     ...request,
-    body: mapLeaves(request.body, (leaf, key) => twins.get(`${key} ${String(leaf)}`) ?? leaf),
+    body: mapLeaves(request.body, (leaf, key) => twins.get(`${key} ${String(leaf)}`) ?? renamed(leaf)),
   });
 }

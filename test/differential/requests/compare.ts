@@ -173,7 +173,7 @@ function compareManagers(
   const shortened = (path: string): string => path.replace(/^[^|]*\|/u, '').replace(/\.k:\{.*?\}|\.v:".*?"/gu, '[]');
   const places = [...real.map((path) => `lacks ${shortened(path)}`), ...ours.map((path) => `adds ${shortened(path)}`)];
   if (places.length === 0) return [];
-  if (realPaths.length === 0 && ours.length > 2) return [{ aspect: 'managers', place: 'adds all', real, ours }];
+  if (realPaths.length === 0) return [{ aspect: 'managers', place: 'adds all', real, ours }];
   const isAtEmpty = (place: string): boolean => {
     const field = place.replace(/^[^.]*/u, '');
     return empty.some((path) => path.startsWith(field) || field.startsWith(path));
