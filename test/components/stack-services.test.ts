@@ -180,6 +180,24 @@ await t.test("it takes nobody's objects or ports, says why, and mends its own", 
   stack.server.intercept = () => undefined;
 });
 
+await t.test("a service's name is that of its virtual IP, and with dnsrr that of its replicas", async (t) => {
+  const stack = await startStack(t);
+  for (const [endpointMode, owner] of [
+    ['vip', 'web-vip'],
+    ['dnsrr', 'web'],
+  ] as const) {
+    await stack.write('web', { task: { image: 'web', networks: [{ name: 'back' }] }, endpointMode });
+    await stack.until('web', { phase: 'Ready', update: undefined });
+    const named = (await stack.client.resource(services).list()).items.filter(({ metadata }) =>
+      metadata.annotations?.['flotilla.dev/aliases']?.split(',').includes('web.back'),
+    );
+    t.same(
+      named.map(({ metadata }) => metadata.name),
+      [owner],
+    );
+  }
+});
+
 await t.test('a write of a deposed leader is refused', async (t) => {
   const stack = await startStack(t);
   let release: (() => void) | undefined;

@@ -224,6 +224,7 @@ services:
   server: {image: "base:1", command: sh -c 'cat /note; sleep 1000', restart: always, volumes: ["./note:/note:ro"]}`,
     note: 'copied\n',
   });
+  t.match(JSON.parse(await project.output('config --format json')), { services: { server: { image: 'base:1' } } });
   await project.output('convert -o plain.yaml');
   t.notMatch(readFileSync(join(project.directory, 'plain.yaml'), 'utf8'), 'kind: StackService');
   await kubectlOutput(cluster, 'apply', '-f', join(project.directory, 'plain.yaml'));

@@ -14,9 +14,9 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   const cluster = await startCluster(t, { isDefault: true });
   await loadBusybox(cluster);
   await t.test('a project in the background', (t) => testShop(t, cluster));
-  await t.test('up in the foreground', (t) => testAttached(t, cluster));
   if (!isFullSize) return;
 
+  await t.test('up in the foreground', (t) => testAttached(t, cluster));
   await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));
   await t.test('scaling, orphans, rebuilds, restarts and a rollback', (t) => testUpdates(t, cluster));
   await t.test('convert prints manifests that run', (t) => testConvert(t, cluster));
