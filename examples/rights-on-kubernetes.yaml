@@ -1,35 +1,7 @@
 # What Flotilla's components need on kube-apiserver, beyond the roles of the components that they replace.
-# The scheduler needs nothing more, nor does the DNS server with CoreDNS' ServiceAccount. See docs/interchange.md.
+# The scheduler needs nothing more, nor do the controllers with --use-service-account-credentials, or the DNS server with CoreDNS'
+# ServiceAccount. See docs/interchange.md.
 
-# All controllers act as one user, which gets the sum of the roles system:controller:*. Guard its credentials as an administrator's:
-# like kube-controller-manager's, they are enough to become one.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata: { name: 'flotilla:controllers' }
-rules:
-  # The garbage collector and the namespace controller.
-  - { verbs: [get, list, watch, update, patch, delete], apiGroups: ['*'], resources: ['*'] }
-  - verbs: [create]
-    apiGroups: ['']
-    resources: [configmaps, endpoints, persistentvolumeclaims, persistentvolumes, pods, pods/eviction]
-  - { verbs: [create], apiGroups: [apps], resources: [controllerrevisions, replicasets] }
-  - { verbs: [create], apiGroups: [batch], resources: [jobs] }
-  - { verbs: [create], apiGroups: [discovery.k8s.io], resources: [endpointslices] }
-  - { verbs: [create], apiGroups: [resource.k8s.io], resources: [resourceclaims] }
-  - { verbs: [create], apiGroups: [storage.k8s.io], resources: [volumeattachments] }
-  - { verbs: [escalate], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles] }
-  - verbs: [approve]
-    apiGroups: [certificates.k8s.io]
-    resources: [signers]
-    resourceNames: [kubernetes.io/kube-apiserver-client-kubelet]
-  - { verbs: [sign], apiGroups: [certificates.k8s.io], resources: [signers], resourceNames: ['kubernetes.io/*'] }
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata: { name: 'flotilla:controllers' }
-roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:controllers' }
-subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'system:kube-controller-manager' }]
----
 # The proxy also enforces NetworkPolicies.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -1,6 +1,7 @@
-/** The controllers of attachments, devices and policies do their work on a real API server, with the controller manager's own rights. */
+/** The controllers of attachments, devices and policies do their work on a real API server, each as its ServiceAccount. */
 import {
   type KubeObject,
+  configMaps,
   isTerminating,
   nodes,
   persistentVolumeClaims,
@@ -9,18 +10,24 @@ import {
   resourceClaimTemplates,
   resourceClaims,
   resourceSlices,
+  serviceAccounts,
   validatingAdmissionPolicies,
   volumeAttachments,
 } from '@flotilla/api';
-import type { ResourceType } from '@flotilla/api-client';
+import { type ResourceType, createServiceAccountClient, unlessNotFound } from '@flotilla/api-client';
 import { startControllers } from '@flotilla/controllers';
 import t from 'tap';
-import { startTestApiServer } from './api-server.ts';
+import { selfSigned, startTestApiServer } from './api-server.ts';
 
-const server = await startTestApiServer();
+const { key } = await selfSigned();
+const server = await startTestApiServer({
+  serviceAccounts: { issuers: ['https://test'], keys: [key], signingKey: key },
+});
 const admin = server.client('grpc');
+const connection = { transport: 'grpc', server: server.url, tls: { ca: server.authority } } as const;
 const running = await startControllers({
   client: server.client('grpc', 'system:kube-controller-manager'),
+  clientAs: (account, issuer) => createServiceAccountClient({ ...connection, account, issuer }),
   identity: 'controllers',
   controllers: [
     'persistentvolume-attach-detach-controller',
@@ -112,4 +119,17 @@ t.test('a policy gets its warnings', async (t) => {
   await create(validatingAdmissionPolicies, { name: 'policy' }, { spec });
   const [policy] = await until(validatingAdmissionPolicies, ([one]) => one?.status?.observedGeneration === 1);
   t.match(policy?.status?.typeChecking, { expressionWarnings: [{ warning: "undefined field 'size'" }] });
+});
+
+t.test('a ServiceAccount that is deleted is made anew', async (t) => {
+  const account = { namespace: 'kube-system', name: 'root-ca-cert-publisher' };
+  const client = createServiceAccountClient({ ...connection, account, issuer: admin });
+  t.teardown(() => client.close());
+  const map = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: at(name) }) as const;
+  await client.resource(configMaps).create(map('first'));
+  await t.rejects(client.resource(configMaps).delete(at('first')), /"system:serviceaccount:kube-system:root-ca/);
+  await admin.resource(serviceAccounts).delete(account);
+  // The server may accept the token for a little longer.
+  for (let round = 0; !(await unlessNotFound(admin.resource(serviceAccounts).get(account))); round++)
+    await client.resource(configMaps).create(map(`after-${round}`));
 });

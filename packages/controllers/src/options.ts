@@ -83,15 +83,10 @@ export const controllersOptions = {
     placeholder: 'NAME',
     help: 'Name of the cluster; no built-in cloud provider uses it',
   },
-  'requestheader-client-ca-file': {
-    kind: 'string',
-    placeholder: 'FILE',
-    help: "Has no effect: the secure port accepts no front proxy's users. kubeadm passes it",
-  },
   'use-service-account-credentials': {
     kind: 'boolean',
     default: false,
-    help: "Only logs a warning: all controllers act as the kubeconfig's user, because their writes share one fence",
+    help: 'Run each controller as its own ServiceAccount in kube-system; needed with the stock roles of kube-apiserver',
   },
   'node-cidr-mask-size-ipv4': {
     kind: 'integer',

@@ -6,7 +6,9 @@ import { setMaxListeners } from 'node:events';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import type { KubeObject } from '@flotilla/api';
 import {
+  type ApiClient,
   type LeaderTerm,
+  type ObjectName,
   type ResourceType,
   createEventRecorder,
   createWorkQueue,
@@ -17,11 +19,14 @@ import type { Caches } from './caches/caches.ts';
 import type { Concerns, ControllerContext, ControllerDefinition } from './framework/controller.ts';
 import type { HealthBoard } from './health/board.ts';
 
+/** Opens a client that acts as the ServiceAccount. `issuer` is the term's own client, whose fence the new one must carry. */
+export type ClientAs = (account: ObjectName, issuer: ApiClient) => ApiClient;
+
 /** The parts of a controller's context that outlive a term. */
 export type LastingContext = Pick<
   ControllerContext,
   'caches' | 'everyResource' | 'clock' | 'randomness' | 'logger' | 'settings' | 'metrics'
-> & { readonly health: HealthBoard };
+> & { readonly health: HealthBoard; readonly clientAs: ClientAs | undefined };
 
 /** The time for which controllers are started in one turn of the event loop. */
 const startsMaxMs = 2;
@@ -85,12 +90,17 @@ async function runController(
   context: LastingContext,
   term: LeaderTerm,
 ): Promise<void> {
-  const { name, workers, register } = definition;
+  const { name, serviceAccount, workers, register } = definition;
   const { caches, clock, randomness, metrics } = context;
   const logger = context.logger.child({ controller: name });
   const observer = metrics.queues.observer(name);
   const queue = createWorkQueue({ clock, randomness, observer, backoff: { initialMs: 5, maxMs: 60_000 } });
-  const recorder = createEventRecorder({ client: term.client, component: name, clock, randomness, logger });
+  const manager = term.client;
+  const account = serviceAccount === undefined ? undefined : { namespace: 'kube-system', name: serviceAccount };
+  const own = account && context.clientAs?.(account, manager);
+  const client = own ?? manager;
+  // Some roles do not allow events.
+  const recorder = createEventRecorder({ client: manager, component: name, clock, randomness, logger });
   const undos: (() => void)[] = [];
   const enqueue = (keys: Iterable<string>): void => {
     for (const key of keys) queue.add(key);
@@ -115,8 +125,7 @@ async function runController(
     );
   };
   const atEnd = (undo: () => void): void => void undos.push(undo);
-  const { client } = term;
-  const reconcile = register({ ...context, client, recorder, logger, queue, enqueueOn, atEnd });
+  const reconcile = register({ ...context, client, manager, recorder, logger, queue, enqueueOn, atEnd });
   const watched = context.health.watch(name, queue, reconcile);
   atEnd(watched.forget);
   atEnd(metrics.queues.watch(name, queue));
@@ -126,5 +135,6 @@ async function runController(
     for (const undo of undos) undo();
     queue.close();
     recorder.close();
+    own?.close();
   }
 }

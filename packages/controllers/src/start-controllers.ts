@@ -18,13 +18,15 @@ import { createEveryResource } from './caches/every-resource.ts';
 import { type ControllerHealth, createHealthBoard } from './health/board.ts';
 import { healthMetrics, readinessOf } from './health/reports.ts';
 import { defaults } from './options.ts';
-import { runTerm } from './run-term.ts';
+import { type ClientAs, runTerm } from './run-term.ts';
 import { controllerMetrics } from './framework/metrics.ts';
 import type { ControllerSettings } from './framework/settings.ts';
 
 export interface ControllersOptions extends Partial<ControllerSettings> {
   /** The caller owns the client, and must close it. */
   readonly client: ApiClient;
+  /** Lets each controller act as its own ServiceAccount. Default: all use `client`. */
+  readonly clientAs?: ClientAs | undefined;
   /** The candidate's name in leader election; unique per process. */
   readonly identity: string;
   /** The controllers to run, in the syntax of `--controllers`. Default: `['*']`. */
@@ -53,7 +55,7 @@ export interface RunningControllers extends Running {
 
 /** @throws OperatingError code `INVALID_OPTIONS` for an unknown controller, or if none is enabled */
 export async function startControllers(options: ControllersOptions): Promise<RunningControllers> {
-  const { client, identity, leaderElection = {}, logger = silentLogger } = options;
+  const { client, clientAs, identity, leaderElection = {}, logger = silentLogger } = options;
   const { clock = systemClock, randomness = systemRandomness, metrics = new Metrics() } = options;
   const { isEnabled = true, ttlSeconds = defaults.leaseTtlSeconds, name = 'kube-controller-manager' } = leaderElection;
   const settings: ControllerSettings = {
@@ -83,7 +85,15 @@ export async function startControllers(options: ControllersOptions): Promise<Run
   const everyResource = createEveryResource(client, { ...cacheOptions, shared });
   const health = createHealthBoard(clock);
   metrics.collect(() => healthMetrics(health.all()));
-  const context = { ...cacheOptions, caches, everyResource, settings, health, metrics: controllerMetrics(metrics) };
+  const context = {
+    ...cacheOptions,
+    caches,
+    everyResource,
+    settings,
+    health,
+    clientAs,
+    metrics: controllerMetrics(metrics),
+  };
   const elector = createLeaderElector({
     client,
     name,

@@ -13,6 +13,7 @@ import { retryingTransport } from '../transport/retrying-transport.ts';
 import { replaceableTransport } from '../transport/replaceable-transport.ts';
 import { restTransport } from '../transport/rest-transport.ts';
 import type {
+  BearerToken,
   CallOptions,
   Fence,
   GetOptions,
@@ -114,7 +115,7 @@ export interface ApiClientOptions {
   readonly server: string;
   readonly tls?: ApiClientTls | undefined;
   /** A bearer token, where no client certificate is used. */
-  readonly token?: string | undefined;
+  readonly token?: BearerToken | undefined;
   /** The writer's name in `managedFields`, and the user agent. Default: `flotilla`. */
   readonly fieldManager?: string | undefined;
   /** Timeout of calls other than watches, in milliseconds. Default: 30,000. */

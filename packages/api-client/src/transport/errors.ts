@@ -17,6 +17,7 @@ export const isNotFound = (error: unknown): error is ApiError => isReason(error,
 export const isConflict = (error: unknown): error is ApiError => isReason(error, 'Conflict');
 export const isAlreadyExists = (error: unknown): error is ApiError => isReason(error, 'AlreadyExists');
 export const isInvalid = (error: unknown): error is ApiError => isReason(error, 'Invalid');
+export const isUnauthorized = (error: unknown): error is ApiError => isReason(error, 'Unauthorized');
 export const isForbidden = (error: unknown): error is ApiError => isReason(error, 'Forbidden');
 /** The requested resourceVersion is compacted: relist. */
 export const isExpired = (error: unknown): error is ApiError => isReason(error, 'Expired') || isReason(error, 'Gone');

@@ -16,14 +16,23 @@ import { createCallScope } from './call-scope.ts';
 import { type GrpcCalls, grpcElections } from './election-service.ts';
 import { apiUnimplemented, unreachable } from './errors.ts';
 import { apiErrorOf, asItIs, badResponse, parseJson, parseObject } from './json.ts';
-import type { CallOptions, Fence, ResourceRef, Transport, WatchEvent, WriteOptions } from './transport.ts';
+import {
+  type BearerToken,
+  type CallOptions,
+  type Fence,
+  type ResourceRef,
+  type Transport,
+  type WatchEvent,
+  type WriteOptions,
+  authorizationOf,
+} from './transport.ts';
 
 export interface GrpcTransportOptions {
   /** `host:port`. */
   readonly target: string;
   readonly engine: GrpcEngine;
   readonly tls?: ChannelTls | undefined;
-  readonly token?: string | undefined;
+  readonly token?: BearerToken | undefined;
   /** Timeout of unary calls, in milliseconds. */
   readonly timeoutMs: number;
 }
@@ -37,13 +46,14 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
   const channel = openChannel({ target, engine, ...(tls && { tls }) });
   const resources = connectService(channel, resourcesService);
   const scope = createCallScope();
-  const metadata = token === undefined ? {} : { metadata: { authorization: `Bearer ${token}` } };
+  const credentials = (): Pick<RpcOptions, 'metadata'> =>
+    token === undefined ? {} : { metadata: authorizationOf(token) };
 
   const calls: GrpcCalls = {
     async unary({ signal }, timed, send) {
       const call = scope.enter({ signal });
       try {
-        return await send({ signal: call.signal, ...metadata, ...(timed && { timeoutMs }) });
+        return await send({ signal: call.signal, ...credentials(), ...(timed && { timeoutMs }) });
       } catch (error) {
         throw errorOf(target, error);
       } finally {
@@ -53,7 +63,7 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
     async *stream({ signal }, open) {
       const call = scope.enter({ signal });
       try {
-        yield* open({ signal: call.signal, ...metadata });
+        yield* open({ signal: call.signal, ...credentials() });
       } catch (error) {
         throw errorOf(target, error);
       } finally {

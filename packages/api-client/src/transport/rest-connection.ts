@@ -5,6 +5,7 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { messageOf } from '@flotilla/base';
+import { type BearerToken, authorizationOf } from './transport.ts';
 import { isAborted, unreachable } from './unreachable.ts';
 
 export interface RestTls {
@@ -18,7 +19,7 @@ export interface RestConnectionOptions {
   /** `https://host:port`, without a path. */
   readonly server: string;
   readonly tls?: RestTls | undefined;
-  readonly token?: string | undefined;
+  readonly token?: BearerToken | undefined;
   readonly userAgent: string;
 }
 
@@ -46,11 +47,7 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
   const secure = url.protocol === 'https:';
   const agentOptions = { keepAlive: true, maxSockets, scheduling: 'lifo' as const };
   const agent = secure ? new https.Agent({ ...agentOptions, ...tlsOptions(tls) }) : new http.Agent(agentOptions);
-  const headers = {
-    accept: 'application/json',
-    'user-agent': userAgent,
-    ...(token !== undefined && { authorization: `Bearer ${token}` }),
-  };
+  const headers = { accept: 'application/json', 'user-agent': userAgent };
 
   const sendOnce = (request: RestRequest): Promise<http.IncomingMessage> =>
     new Promise((resolve, reject) => {
@@ -59,7 +56,7 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
       const bodyHeaders = body && { 'content-type': body.type, 'content-length': Buffer.byteLength(body.text) };
       const call = (secure ? https : http).request({
         ...target,
-        headers: { ...headers, ...request.headers, ...bodyHeaders },
+        headers: { ...headers, ...(token !== undefined && authorizationOf(token)), ...request.headers, ...bodyHeaders },
         ...(signal && { signal }),
       });
       call.on('response', resolve);

@@ -23,6 +23,13 @@ export interface Fence {
   readonly createRevision: number;
 }
 
+/** A function is asked before each call. */
+export type BearerToken = string | (() => string);
+
+export function authorizationOf(token: BearerToken): { readonly authorization: string } {
+  return { authorization: `Bearer ${typeof token === 'string' ? token : token()}` };
+}
+
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }

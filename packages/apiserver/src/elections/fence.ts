@@ -4,13 +4,14 @@
  * The rule. A write with a fence happens only if, at that revision of the store,
  *   1. the fence's key exists with the fence's create revision,
  *   2. no candidate of that election is older, so the key is the leader's, and
- *   3. the key's lease was granted by the writer's own identity.
+ *   3. the key's lease was granted by the writer's own identity. A controller's ServiceAccount writes for the controller manager.
  * A write without a fence happens only if its identity stands in no election (no key below its campaigns prefix).
  * Under impersonation the writer is the authenticated user, and without a fence neither user may be a candidate.
  * Both rules are compares, so they hold on every API server, and also when the write would change nothing.
  */
 import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
 import { type KeyValue, prefixRange } from '@flotilla/etcd-client';
+import { controllerAccounts, controllerManager } from '../authorization/bootstrap/bindings.ts';
 import { type Requester, electionIdentity } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
 import { campaignsPrefix, electionPrefix, leaseOwnerKey, parseCandidateKey } from './keys.ts';
@@ -30,7 +31,7 @@ export interface FencedWrite {
 /** @throws ApiError BadRequest if the fence's key is not a candidate's key. */
 export function fenceGuards(requester: Requester, fence: Fence | undefined, write: FencedWrite): readonly Guard[] {
   const identity = electionIdentity(requester);
-  if (fence) return [leads(identity, fence, write)];
+  if (fence) return [leads(controllerAccounts.has(identity) ? controllerManager : identity, fence, write)];
   const own = campaignsNowhere(identity, write);
   return requester.impersonator ? [own, campaignsNowhere(requester.user.name, write)] : [own];
 }

@@ -68,7 +68,7 @@ export interface ClientOptions {
 /** @throws OperatingError `INVALID_OPTIONS` without a kubeconfig, and whatever `start` throws */
 export async function startWithClient(
   { kubeconfig, transport, grpcEngine, fieldManager, campaigns, metrics }: ClientOptions,
-  start: (client: ApiClient) => Promise<StartedDaemon>,
+  start: (client: ApiClient, options: ApiClientOptions) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
   const file = requiredKubeconfig(kubeconfig);
   const server = await loadKubeconfig(file);
@@ -81,7 +81,7 @@ export async function startWithClient(
   } as const;
   return startOwning(
     campaigns ? createApiClient(options) : following(file, server, createRenewableClient(options)),
-    start,
+    (client) => start(client, options),
   );
 }
 

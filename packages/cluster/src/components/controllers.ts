@@ -1,4 +1,5 @@
 import { resolve } from 'node:path';
+import { createServiceAccountClient } from '@flotilla/api-client';
 import { OperatingError, type OptionValues, durationMs } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import {
@@ -47,11 +48,12 @@ export const controllers: Daemon<typeof table> = {
     const kubeletServingAuthority = await readAuthority(flags, 'cluster-signing-kubelet-serving');
     const certificateLifeMs = durationMs(flags['cluster-signing-duration']);
     const log = logger(logLevelOf(flags['log-level']));
-    if (flags['use-service-account-credentials'])
-      log.warn("ignoring --use-service-account-credentials: all controllers act as the kubeconfig's user");
-    return startWithClient(clientOptions, async (client) => {
+    return startWithClient(clientOptions, async (client, connection) => {
       const manager = await startControllers({
         client,
+        ...(flags['use-service-account-credentials'] && {
+          clientAs: (account, issuer) => createServiceAccountClient({ ...connection, account, issuer }),
+        }),
         identity: flags.identity ?? defaultIdentity(),
         controllers: flags.controllers,
         leaderElection: { isEnabled: flags['leader-elect'], ttlSeconds: leaseSecondsOf(flags) },

@@ -16,6 +16,7 @@ import type { ControllerDefinition } from '../framework/controller.ts';
 
 export const admissionPolicyStatusController: ControllerDefinition = {
   name: 'validatingadmissionpolicy-status-controller',
+  serviceAccount: 'validatingadmissionpolicy-status-controller',
   workers: 1,
   reads: [validatingAdmissionPolicies, customResourceDefinitions],
   register({ caches, client, enqueueOn }) {

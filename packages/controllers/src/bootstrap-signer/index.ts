@@ -27,6 +27,7 @@ function signingToken(secret: Secret, nowMs: number): BootstrapToken | undefined
 
 export const bootstrapSigner: ControllerDefinition = {
   name: 'bootstrap-signer-controller',
+  serviceAccount: 'bootstrap-signer',
   isOffByDefault: true,
   workers: 1,
   reads: [configMaps, secrets],

@@ -1,17 +1,12 @@
 /** Asks the server itself, for decisions that must not rest on a cache that lags behind. */
 import type { KubeObject } from '@flotilla/api';
-import { type ObjectName, type ResourceClient, isNotFound } from '@flotilla/api-client';
+import type { ObjectName, ResourceClient } from '@flotilla/api-client';
 
-/** @returns undefined for an object that does not exist. */
+/** Lists by name, because many of the controllers' stock roles lack `get`. @returns undefined for an object that does not exist. */
 export async function readLive<T extends KubeObject>(
   resource: ResourceClient<T>,
-  at: ObjectName,
+  { namespace, name }: ObjectName,
   signal: AbortSignal,
 ): Promise<T | undefined> {
-  try {
-    return await resource.get(at, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-    return undefined;
-  }
+  return (await resource.list({ namespace, fieldSelector: `metadata.name=${name}`, signal })).items[0];
 }

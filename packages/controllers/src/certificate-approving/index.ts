@@ -87,6 +87,7 @@ export async function writeVerdict(
 
 export const certificateApprovingController: ControllerDefinition = {
   name: 'certificatesigningrequest-approving-controller',
+  serviceAccount: 'certificate-controller',
   workers: 2,
   reads: [certificateSigningRequests],
   register({ caches, client, enqueueOn }) {

@@ -27,6 +27,7 @@ function certificateEndMs(certificate: string): number {
 
 export const certificateRequestCleaner: ControllerDefinition = {
   name: 'certificatesigningrequest-cleaner-controller',
+  serviceAccount: 'certificate-controller',
   workers: 1,
   reads: [certificateSigningRequests],
   register({ caches, client, clock, enqueueOn }) {

@@ -23,6 +23,7 @@ function waitsForCertificate({ spec, status }: CertificateSigningRequest): boole
 
 export const certificateSigningController: ControllerDefinition = {
   name: 'certificatesigningrequest-signing-controller',
+  serviceAccount: 'certificate-controller',
   workers: 2,
   reads: [certificateSigningRequests],
   register({ caches, client, clock, settings, enqueueOn }) {

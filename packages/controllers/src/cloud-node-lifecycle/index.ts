@@ -10,6 +10,7 @@ const recheckMs = 5000;
 
 export const cloudNodeLifecycleController: ControllerDefinition = {
   name: 'cloud-node-lifecycle-controller',
+  serviceAccount: 'node-controller',
   workers: 2,
   reads: [nodes],
   register({ caches, client, recorder, settings, enqueueOn }) {

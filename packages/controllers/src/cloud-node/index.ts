@@ -8,6 +8,7 @@ const uninitializedTaint = 'node.cloudprovider.kubernetes.io/uninitialized';
 
 export const cloudNodeController: ControllerDefinition = {
   name: 'cloud-node-controller',
+  serviceAccount: 'node-controller',
   workers: 2,
   reads: [nodes],
   register({ caches, client, recorder, settings, enqueueOn }) {

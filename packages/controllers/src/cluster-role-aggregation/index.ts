@@ -31,6 +31,7 @@ export function aggregatedRules(role: ClusterRole, all: readonly ClusterRole[]):
 
 export const clusterRoleAggregationController: ControllerDefinition = {
   name: 'clusterrole-aggregation-controller',
+  serviceAccount: 'clusterrole-aggregation-controller',
   workers: 1,
   reads: [clusterRoles],
   register({ caches, client, enqueueOn }) {

@@ -31,6 +31,7 @@ const recheckMs = 1000;
 
 export const cronJobController: ControllerDefinition = {
   name: 'cronjob-controller',
+  serviceAccount: 'cronjob-controller',
   workers: 5,
   reads: [cronJobs, jobs],
   register(context) {

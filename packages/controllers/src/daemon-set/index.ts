@@ -35,6 +35,7 @@ const labelsOf = (hash: string): Readonly<Record<string, string>> => ({ [revisio
 
 export const daemonSetController: ControllerDefinition = {
   name: 'daemonset-controller',
+  serviceAccount: 'daemon-set-controller',
   workers: 2,
   reads: [daemonSets, pods, nodes, controllerRevisions],
   register(context) {
@@ -163,12 +164,11 @@ async function writeStatus(
   signal: AbortSignal,
 ): Promise<undefined> {
   const wanted = places.filter(({ eligibility }) => eligibility.shouldRun);
+  // During a surge only the oldest pod of a node counts, or `kubectl rollout status` would end before the new ones are ready.
   const scheduled = wanted.flatMap(({ pods: [first] }) => (first ? [first] : []));
   const ready = scheduled.filter(isReady);
   const available = ready.filter((pod) => availableInMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0);
-  const updated = wanted.filter(({ pods: all }) =>
-    all.some(({ metadata }) => metadata.labels?.[revisionLabel] === hash),
-  );
+  const updated = scheduled.filter(({ metadata }) => metadata.labels?.[revisionLabel] === hash);
   const status: DaemonSetStatus = {
     observedGeneration: set.metadata.generation,
     desiredNumberScheduled: wanted.length,

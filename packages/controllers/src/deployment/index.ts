@@ -22,6 +22,7 @@ const ownerKind = selectingOwner(deployments);
 
 export const deploymentController: ControllerDefinition = {
   name: 'deployment-controller',
+  serviceAccount: 'deployment-controller',
   // A worker mostly waits for the server. With few workers, a busy server makes this controller the limit of all rollouts.
   workers: 32,
   reads: [deployments, replicaSets, pods],

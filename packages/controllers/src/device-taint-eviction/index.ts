@@ -29,6 +29,7 @@ const waitMaxMs = 86_400_000;
 
 export const deviceTaintEvictionController: ControllerDefinition = {
   name: 'device-taint-eviction-controller',
+  serviceAccount: 'device-taint-eviction-controller',
   workers: 8,
   reads: [pods, resourceClaims, resourceSlices],
   register({ caches, client, clock, recorder, enqueueOn }) {

@@ -37,6 +37,7 @@ const noStatus: PodDisruptionBudgetStatus = {
 
 export const disruptionController: ControllerDefinition = {
   name: 'disruption-controller',
+  serviceAccount: 'disruption-controller',
   workers: 2,
   reads: [podDisruptionBudgets, pods, replicaSets, deployments],
   readsEverything: true,

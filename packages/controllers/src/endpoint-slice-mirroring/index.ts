@@ -34,6 +34,7 @@ const mirrorsOf: Index<EndpointSlice> = { name: 'mirrored service', valuesOf: se
 
 export const endpointSliceMirroringController: ControllerDefinition = {
   name: 'endpointslice-mirroring-controller',
+  serviceAccount: 'endpointslicemirroring-controller',
   workers: 5,
   reads: [endpoints, services, endpointSlices],
   register({ caches, client, enqueueOn }) {

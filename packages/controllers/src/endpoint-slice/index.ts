@@ -34,6 +34,7 @@ const bySelector: Index<Service> = {
 
 export const endpointSliceController: ControllerDefinition = {
   name: 'endpointslice-controller',
+  serviceAccount: 'endpointslice-controller',
   workers: 5,
   reads: [services, pods, nodes, endpointSlices],
   register({ caches, client, enqueueOn }) {

@@ -5,6 +5,7 @@ import {
   type EndpointSubset,
   type Endpoints,
   type Service,
+  deepEqual,
   endpoints,
   nodes,
   pods,
@@ -14,7 +15,7 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
-import { endpointGroups, selectsPods } from '../endpoint-slice/endpoints.ts';
+import { type EndpointGroup, endpointGroups, selectsPods } from '../endpoint-slice/endpoints.ts';
 import { servicesOf } from '../endpoint-slice/index.ts';
 import { headlessLabel } from '../endpoint-slice/metadata.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
@@ -27,6 +28,7 @@ const maxAddresses = 1000;
 
 export const endpointsController: ControllerDefinition = {
   name: 'endpoints-controller',
+  serviceAccount: 'endpoint-controller',
   workers: 5,
   reads: [services, pods, nodes, endpoints],
   register({ caches, client, enqueueOn }) {
@@ -78,39 +80,30 @@ function endpointsOf(caches: Caches, service: Service, known: Endpoints | undefi
   const selected = selectedPods(caches, namespace, selector);
   const family = service.spec.ipFamilies?.[0] === 'IPv6' ? 'IPv6' : 'IPv4';
   const groups = endpointGroups({ service, pods: selected, nodeOf: (node) => caches.of(nodes).get(node) }, family);
-  const keepsUnready = service.spec.publishNotReadyAddresses === true;
+  const all = subsetsOf(service, [...groups.values()]);
   let left = maxAddresses;
-  const take = (all: readonly Endpoint[]): EndpointAddress[] => {
-    const taken = all
+  const take = (some: readonly Endpoint[], isReady: boolean): EndpointAddress[] => {
+    const taken = some
+      .filter(({ conditions }) => (conditions?.ready === true) === isReady)
       .map(addressOf)
       .sort((a, b) => (a.ip < b.ip ? -1 : 1))
       .slice(0, left);
     left -= taken.length;
     return taken;
   };
-  const subsets = [...groups.values()]
-    .map((group) => ({
-      ...group,
-      endpoints: group.endpoints.filter(({ conditions }) => keepsUnready || conditions?.terminating !== true),
-    }))
-    // A pod with none of the named target ports is left out. Only a headless Service may have no ports at all.
-    .filter((group) => group.endpoints.length > 0 && (group.ports.length > 0 || !service.spec.ports?.length))
-    .sort((a, b) => (JSON.stringify(a.ports) < JSON.stringify(b.ports) ? -1 : 1))
-    .map((group): EndpointSubset => {
-      const addresses = take(group.endpoints.filter(({ conditions }) => conditions?.ready === true));
-      const notReadyAddresses = take(group.endpoints.filter(({ conditions }) => conditions?.ready !== true));
-      const ports = group.ports.map(({ name: port = '', port: number, ...rest }) => ({
-        ...rest,
-        port: number,
-        ...(port !== '' && { name: port }),
-      }));
+  // Unready addresses are the first to be truncated.
+  const subsets = all
+    .map((subset) => ({ ...subset, addresses: take(subset.members, true) }))
+    .map(({ ports, members, addresses }): EndpointSubset => {
+      const notReadyAddresses = take(members, false);
       return {
         ...(addresses.length > 0 && { addresses }),
         ...(notReadyAddresses.length > 0 && { notReadyAddresses }),
         ...(ports.length > 0 && { ports }),
       };
-    });
-  const count = [...groups.values()].reduce((sum, group) => sum + group.endpoints.length, 0);
+    })
+    .filter(({ addresses, notReadyAddresses }) => addresses ?? notReadyAddresses);
+  const count = all.reduce((sum, { members }) => sum + members.length, 0);
   const { [overCapacityAnnotation]: _, ...annotations } = known?.metadata.annotations ?? {};
   return {
     apiVersion: 'v1',
@@ -126,6 +119,36 @@ function endpointsOf(caches: Caches, service: Service, known: Endpoints | undefi
     },
     ...(subsets.length > 0 && { subsets }),
   };
+}
+
+interface Subset {
+  readonly ports: NonNullable<EndpointSubset['ports']>;
+  readonly members: readonly Endpoint[];
+}
+
+/**
+ * Each port is in one subset, with the other ports that the same pods serve. For pod A with the ports 80 and 90, and pod B with 81 and 90,
+ * the subsets are 80: A, 81: B, and 90: A and B.
+ */
+function subsetsOf({ spec }: Service, groups: readonly EndpointGroup[]): readonly Subset[] {
+  const keepsUnready = spec.publishNotReadyAddresses === true;
+  const served = groups
+    .map(({ ports, endpoints: all }) => ({
+      ports: ports.map(({ name = '', port, ...rest }) => ({ ...rest, port, ...(name !== '' && { name }) })),
+      members: all.filter(({ conditions }) => keepsUnready || conditions?.terminating !== true),
+    }))
+    .filter(({ members }) => members.length > 0);
+  // Only a headless Service may have no ports at all.
+  if (!spec.ports?.length) return served;
+  const ports = new Map(served.flatMap((group) => group.ports).map((port) => [JSON.stringify(port), port]));
+  const subsets = new Map<string, Subset>();
+  for (const [, port] of [...ports].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const serving = served.filter((group) => group.ports.some((one) => deepEqual(one, port)));
+    const key = serving.map((group) => served.indexOf(group)).join();
+    const members = serving.flatMap((group) => group.members);
+    subsets.set(key, { ports: [...(subsets.get(key)?.ports ?? []), port], members });
+  }
+  return [...subsets.values()];
 }
 
 function addressOf({ addresses: [ip = ''], hostname, nodeName, targetRef }: Endpoint): EndpointAddress {

@@ -20,6 +20,7 @@ function needsClaims(pod: Pod): boolean {
 
 export const ephemeralVolumeController: ControllerDefinition = {
   name: 'ephemeral-volume-controller',
+  serviceAccount: 'ephemeral-volume-controller',
   workers: 5,
   reads: [pods, persistentVolumeClaims],
   register({ caches, client, recorder, enqueueOn }) {

@@ -21,8 +21,10 @@ export type Change = 'added' | 'updated' | 'outdated' | 'deleted';
 export type Concerns<T extends KubeObject> = (object: T, change: Change) => Iterable<string>;
 
 export interface ControllerContext {
-  /** The term's client: its writes carry the fence. */
+  /** The term's client: its writes carry the fence. It may have no more rights than the controller's ServiceAccount. */
   readonly client: ApiClient;
+  /** Acts as the controller manager itself, which may list everything. */
+  readonly manager: ApiClient;
   /** Shared by all controllers; they show the store as of the term's beginning or later. */
   readonly caches: Caches;
   /** The caches of all served resources, for the few controllers that need them all. */
@@ -47,6 +49,8 @@ export interface ControllerContext {
 export interface ControllerDefinition {
   /** Kubernetes' name for it, e.g. `deployment-controller`. */
   readonly name: string;
+  /** The account in kube-system whose stock role `system:controller:…` covers its calls. Default: it acts as the manager. */
+  readonly serviceAccount?: string;
   /** Whether it runs only where `--controllers` names it. */
   readonly isOffByDefault?: boolean;
   readonly workers: number;

@@ -17,6 +17,7 @@ const ownersPrefix = 'owners among ';
 
 export const garbageCollector: ControllerDefinition = {
   name: 'garbage-collector-controller',
+  serviceAccount: 'generic-garbage-collector',
   workers: 10,
   reads: [],
   readsEverything: true,

@@ -26,6 +26,7 @@ const periodMs = 15_000;
 
 export const horizontalPodAutoscalerController: ControllerDefinition = {
   name: 'horizontal-pod-autoscaler-controller',
+  serviceAccount: 'horizontal-pod-autoscaler',
   workers: 5,
   reads: [horizontalPodAutoscalers, pods],
   readsEverything: true,

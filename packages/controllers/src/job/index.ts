@@ -17,6 +17,7 @@ import {
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
+import { patchCached } from '../caches/patch-cached.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { type OwnWrites, createOwnWrites } from '../ownership/own-writes.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
@@ -42,6 +43,7 @@ const byTrackingJob: Index<Pod> = {
 
 export const jobController: ControllerDefinition = {
   name: 'job-controller',
+  serviceAccount: 'job-controller',
   workers: 5,
   reads: [jobs, pods, namespaces],
   register(context) {
@@ -141,7 +143,7 @@ async function withFinalizers(
   const update = async (pod: Pod): Promise<void> => {
     const finalizers = change(pod.metadata.finalizers ?? []);
     try {
-      await client.resource(pods).update({ ...pod, metadata: { ...pod.metadata, finalizers } }, { signal });
+      await patchCached(client.resource(pods), pod, { metadata: { finalizers } }, { signal });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

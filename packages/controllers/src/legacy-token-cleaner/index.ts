@@ -18,6 +18,7 @@ import {
   serviceAccounts,
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
+import { patchCached } from '../caches/patch-cached.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { accountKeyOf } from '../service-account-token/index.ts';
 
@@ -27,6 +28,7 @@ const periodMs = 365 * dayMs;
 
 export const legacyTokenCleaner: ControllerDefinition = {
   name: 'legacy-serviceaccount-token-cleaner-controller',
+  serviceAccount: 'legacy-service-account-token-cleaner',
   workers: 1,
   reads: [secrets, serviceAccounts, pods],
   register(context) {
@@ -70,8 +72,7 @@ async function retire({ client, clock }: ControllerContext, secret: Secret, sign
   const invalidSince = labels?.[invalidSinceLabel] ?? '';
   const resource = client.resource(secrets);
   if (Number.isNaN(Date.parse(invalidSince))) {
-    const marked = { ...labels, [invalidSinceLabel]: dayOf(nowMs) };
-    await resource.update({ ...secret, metadata: { ...secret.metadata, labels: marked } }, { signal });
+    await patchCached(resource, secret, { metadata: { labels: { [invalidSinceLabel]: dayOf(nowMs) } } }, { signal });
   } else if (isLongAgo(invalidSince, nowMs)) {
     await resource.delete({ name, namespace }, { preconditions: { uid, resourceVersion } }, { signal });
   }

@@ -33,6 +33,7 @@ const byService: Index<EndpointSlice> = {
 
 export const loadBalancerController: ControllerDefinition = {
   name: 'service-lb-controller',
+  serviceAccount: 'service-controller',
   // The provider's interface guarantees one call at a time.
   workers: 1,
   reads: [services, nodes, endpointSlices],

@@ -38,6 +38,7 @@ const reclaimableByNode: Index<PersistentVolume> = {
 
 export const localVolumeProvisioner: ControllerDefinition = {
   name: 'local-volume-provisioner',
+  serviceAccount: 'persistent-volume-binder',
   workers: 2,
   reads: [persistentVolumeClaims, persistentVolumes, storageClasses, nodes, configMaps],
   register(context) {

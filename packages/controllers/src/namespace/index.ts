@@ -14,6 +14,7 @@ const recheckMs = 500;
 
 export const namespaceController: ControllerDefinition = {
   name: 'namespace-controller',
+  serviceAccount: 'namespace-controller',
   workers: 5,
   reads: [namespaces],
   register(context) {

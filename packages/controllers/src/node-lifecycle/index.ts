@@ -5,6 +5,7 @@
  */
 import { type Lease, type Node, type Pod, type StringMap, leases, nodes, pods, timestamp } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
+import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { byNode } from '../pod/indexes.ts';
 import { markPod } from '../pod/removal.ts';
@@ -16,6 +17,7 @@ import { type Zones, createZones, zoneOf } from './zones.ts';
 
 export const nodeLifecycleController: ControllerDefinition = {
   name: 'node-lifecycle-controller',
+  serviceAccount: 'node-controller',
   workers: 8,
   reads: [nodes, leases, pods],
   register(context) {
@@ -82,13 +84,9 @@ async function freshNode({ client }: ControllerContext, name: string, signal: Ab
   return await client.resource(nodes).get({ name }, { signal }).catch(undefinedIfGone);
 }
 
-async function freshLease(
-  { client }: ControllerContext,
-  name: string,
-  signal: AbortSignal,
-): Promise<Lease | undefined> {
-  const at = { namespace: nodeLeaseNamespace, name };
-  return await client.resource(leases).get(at, { signal }).catch(undefinedIfGone);
+/** The controller's own role allows no access to Leases. */
+function freshLease({ manager }: ControllerContext, name: string, signal: AbortSignal): Promise<Lease | undefined> {
+  return readLive(manager.resource(leases), { namespace: nodeLeaseNamespace, name }, signal);
 }
 
 function undefinedIfGone(error: unknown): undefined {

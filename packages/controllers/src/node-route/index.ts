@@ -4,6 +4,7 @@
  */
 import { type Node, deepEqual, nodes, timestamp } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
+import { patchCached } from '../caches/patch-cached.ts';
 import type { Route } from '../cloud/provider.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
@@ -17,6 +18,7 @@ const unrouted = { status: 'True', reason: 'NoRouteCreated', message: 'RouteCont
 
 export const nodeRouteController: ControllerDefinition = {
   name: 'node-route-controller',
+  serviceAccount: 'route-controller',
   workers: 1,
   reads: [nodes],
   register(context) {
@@ -78,5 +80,5 @@ async function report(
   if (known.some((one) => one.type === type && one.status === outcome.status)) return;
   const condition = { type, ...outcome, lastTransitionTime: timestamp(clock.wallMs()) };
   const conditions = [...known.filter((one) => one.type !== type), condition];
-  await client.resource(nodes).updateStatus({ ...node, status: { ...node.status, conditions } }, { signal });
+  await patchCached(client.resource(nodes), node, { status: { conditions } }, { signal });
 }

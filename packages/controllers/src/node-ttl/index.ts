@@ -31,6 +31,7 @@ function stepFor(count: number, present: Step): Step {
 
 export const nodeTtlController: ControllerDefinition = {
   name: 'ttl-controller',
+  serviceAccount: 'ttl-controller',
   workers: 2,
   reads: [nodes],
   register({ caches, client, enqueueOn }) {

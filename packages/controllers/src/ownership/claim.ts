@@ -1,6 +1,6 @@
 /**
  * Which objects an owner with a selector controls: those that refer to it and match. One that matches and has no
- * controller is adopted; one that refers to it and no longer matches is released. Both updates apply only to the
+ * controller is adopted; one that refers to it and no longer matches is released. Both writes apply only to the
  * version that the cache shows.
  */
 import {
@@ -12,7 +12,8 @@ import {
   isControlledBy,
   matchesLabels,
 } from '@flotilla/api';
-import { type ResourceClient, isNotFound } from '@flotilla/api-client';
+import { type ResourceClient, unlessNotFound } from '@flotilla/api-client';
+import { patchCached } from '../caches/patch-cached.ts';
 
 export interface Claim<T extends KubeObject> {
   readonly owner: KubeObject;
@@ -29,6 +30,8 @@ export async function claim<T extends KubeObject>(options: Claim<T>): Promise<re
   const { owner, selector, candidates, resource, signal } = options;
   const uid = owner.metadata.uid ?? '';
   const claimed: T[] = [];
+  const setOwners = (object: T, { metadata: { ownerReferences } }: T): Promise<T | undefined> =>
+    unlessNotFound(patchCached(resource, object, { metadata: { ownerReferences } }, { signal }));
   let mayAdopt: Promise<boolean> | undefined;
 
   for (const object of candidates) {
@@ -36,13 +39,13 @@ export async function claim<T extends KubeObject>(options: Claim<T>): Promise<re
     const dying = object.metadata.deletionTimestamp !== undefined;
     if (isControlledBy(object, owner)) {
       if (matches) claimed.push(object);
-      else if (!dying) await orGone(resource.update(withoutOwners(object, new Set([uid])), { signal }));
+      else if (!dying) await setOwners(object, withoutOwners(object, new Set([uid])));
       continue;
     }
     if (!matches || dying || controllerOf(object)) continue;
     mayAdopt ??= lives(options);
     if (!(await mayAdopt)) continue;
-    const adopted = await orGone(resource.update(withOwner(object, controllerReference(owner)), { signal }));
+    const adopted = await setOwners(object, withOwner(object, controllerReference(owner)));
     if (adopted) claimed.push(adopted);
   }
   return claimed;
@@ -52,15 +55,6 @@ async function lives<T extends KubeObject>({ owner, freshOwner }: Claim<T>): Pro
   if (owner.metadata.deletionTimestamp !== undefined) return false;
   const { metadata } = await freshOwner();
   return metadata.uid === owner.metadata.uid && metadata.deletionTimestamp === undefined;
-}
-
-async function orGone<T>(write: Promise<T>): Promise<T | undefined> {
-  try {
-    return await write;
-  } catch (error) {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  }
 }
 
 function withOwner<T extends KubeObject>(object: T, reference: OwnerReference): T {

@@ -22,6 +22,7 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, isUnreachable } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
+import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from './own-writes.ts';
 import { slowStart } from './slow-start.ts';
@@ -111,7 +112,7 @@ export function createPodWriter(
       return await resource.create(pod, { signal });
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
-      const found = await resource.get(pod.metadata, { signal }).catch(undefinedIfGone);
+      const found = await readLive(resource, pod.metadata, signal);
       if (found && !isControlledBy(found, owner)) throw error;
       return found;
     }
@@ -167,10 +168,6 @@ export function createPodWriter(
         generatedName(`${owner.metadata.name}-`, () => randomness.next()),
       ),
   };
-}
-
-function undefinedIfGone(error: unknown): undefined {
-  if (!isNotFound(error)) throw error;
 }
 
 function uidOf({ metadata }: KubeObject): string {

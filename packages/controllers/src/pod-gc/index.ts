@@ -30,6 +30,7 @@ const byFate: Index<Pod> = {
 
 export const podGarbageCollector: ControllerDefinition = {
   name: 'pod-garbage-collector-controller',
+  serviceAccount: 'pod-garbage-collector',
   workers: 1,
   reads: [nodes, pods],
   register(context) {

@@ -1,6 +1,7 @@
 /** Conditions that controllers write into the status of a pod whose kubelet cannot. */
 import { type Pod, type PodCondition, pods, timestamp } from '@flotilla/api';
 import { type ApiClient, isNotFound } from '@flotilla/api-client';
+import { patchCached } from '../caches/patch-cached.ts';
 import { conditionOf } from './state.ts';
 
 export type NewCondition = Pick<PodCondition, 'type' | 'status' | 'reason' | 'message'>;
@@ -21,7 +22,7 @@ export async function markPod(client: ApiClient, mark: PodMark, signal: AbortSig
   const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== condition?.type);
   const conditions = condition ? [...others, { ...condition, lastTransitionTime: timestamp(nowMs) }] : others;
   try {
-    await client.resource(pods).updateStatus({ ...pod, status: { ...pod.status, phase, conditions } }, { signal });
+    await patchCached(client.resource(pods), pod, { status: { phase, conditions } }, { signal });
   } catch (error) {
     if (!isNotFound(error)) throw error;
   }

@@ -3,4 +3,7 @@ import { replicaSets } from '@flotilla/api';
 import { selectingOwner } from '../ownership/owner-kind.ts';
 import { replicasController } from './replicas.ts';
 
-export const replicaSetController = replicasController('replicaset-controller', selectingOwner(replicaSets));
+export const replicaSetController = replicasController(
+  { name: 'replicaset-controller', serviceAccount: 'replicaset-controller' },
+  selectingOwner(replicaSets),
+);

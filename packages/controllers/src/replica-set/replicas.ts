@@ -24,10 +24,13 @@ export type Replicated = ReplicaSet | ReplicationController;
 const recheckMs = 1000;
 const noTemplate: PodTemplateSpec = { metadata: { name: '' }, spec: { containers: [] } };
 
-export function replicasController<T extends Replicated>(name: string, ownerKind: OwnerKind<T>): ControllerDefinition {
+export function replicasController<T extends Replicated>(
+  names: Pick<ControllerDefinition, 'name' | 'serviceAccount'>,
+  ownerKind: OwnerKind<T>,
+): ControllerDefinition {
   const { type } = ownerKind;
   return {
-    name,
+    ...names,
     // A worker mostly waits for the server, and the pods of all workers are created together.
     workers: 64,
     reads: [type, pods],

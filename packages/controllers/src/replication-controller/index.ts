@@ -2,7 +2,10 @@
 import { replicationControllers, requirementsOfMap } from '@flotilla/api';
 import { replicasController } from '../replica-set/replicas.ts';
 
-export const replicationController = replicasController('replicationcontroller-controller', {
-  type: replicationControllers,
-  selectorOf: ({ spec }) => requirementsOfMap(spec.selector),
-});
+export const replicationController = replicasController(
+  { name: 'replicationcontroller-controller', serviceAccount: 'replication-controller' },
+  {
+    type: replicationControllers,
+    selectorOf: ({ spec }) => requirementsOfMap(spec.selector),
+  },
+);

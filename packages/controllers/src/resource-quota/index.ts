@@ -17,6 +17,7 @@ import {
 } from '@flotilla/api';
 import { type ResourceType, isNotFound, keyOf } from '@flotilla/api-client';
 import type { CachedResource } from '../caches/every-resource.ts';
+import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { countedStatus, limits } from './usage.ts';
 
@@ -28,6 +29,7 @@ const recountEveryMs = 300_000;
 
 export const resourceQuotaController: ControllerDefinition = {
   name: 'resourcequota-controller',
+  serviceAccount: 'resourcequota-controller',
   workers: 5,
   reads: [resourceQuotas],
   readsEverything: true,
@@ -74,8 +76,9 @@ export const resourceQuotaController: ControllerDefinition = {
 
 async function recount(context: ControllerContext, { metadata }: ResourceQuota, signal: AbortSignal): Promise<void> {
   const { client, clock } = context;
-  const { name, namespace } = metadata;
-  const quota = await client.resource(resourceQuotas).get({ name, namespace }, { signal });
+  const { namespace } = metadata;
+  const quota = await readLive(client.resource(resourceQuotas), metadata, signal);
+  if (!quota) return;
   const counted = await Promise.all(
     resourcesOf(context, quota).map(async ({ type }) => {
       const { items } = await client.resource(type).list({ namespace, signal });

@@ -7,6 +7,7 @@ const name = 'kube-root-ca.crt';
 
 export const rootCaPublisher: ControllerDefinition = {
   name: 'root-ca-certificate-publisher-controller',
+  serviceAccount: 'root-ca-cert-publisher',
   workers: 2,
   reads: [namespaces, configMaps],
   register({ caches, client, settings, enqueueOn }) {

@@ -7,6 +7,7 @@ const name = 'default';
 
 export const serviceAccountController: ControllerDefinition = {
   name: 'serviceaccount-controller',
+  serviceAccount: 'service-account-controller',
   workers: 2,
   reads: [namespaces, serviceAccounts],
   register({ caches, client, enqueueOn }) {

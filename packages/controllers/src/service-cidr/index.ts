@@ -25,6 +25,7 @@ const isDeleted = ({ metadata }: ServiceCIDR): boolean => metadata.deletionTimes
 
 export const serviceCidrController: ControllerDefinition = {
   name: 'service-cidr-controller',
+  serviceAccount: 'service-cidrs-controller',
   workers: 1,
   reads: [serviceCidrs, ipAddresses],
   register(context) {

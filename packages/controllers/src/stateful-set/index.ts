@@ -35,6 +35,7 @@ const texts: PodEventTexts = {
 
 export const statefulSetController: ControllerDefinition = {
   name: 'statefulset-controller',
+  serviceAccount: 'statefulset-controller',
   workers: 5,
   reads: [statefulSets, pods, controllerRevisions, persistentVolumeClaims],
   register(context) {

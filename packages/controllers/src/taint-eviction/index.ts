@@ -24,6 +24,7 @@ import { conditionOf } from '../pod/state.ts';
 
 export const taintEvictionController: ControllerDefinition = {
   name: 'taint-eviction-controller',
+  serviceAccount: 'node-controller',
   workers: 8,
   reads: [nodes, pods],
   register(context) {

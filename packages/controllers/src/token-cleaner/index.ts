@@ -11,6 +11,7 @@ function endMsOf(secret: Secret): number {
 
 export const tokenCleaner: ControllerDefinition = {
   name: 'token-cleaner-controller',
+  serviceAccount: 'token-cleaner',
   isOffByDefault: true,
   workers: 1,
   reads: [secrets],

@@ -6,6 +6,7 @@ import { conditionOf } from '../job/outcome.ts';
 
 export const ttlAfterFinishedController: ControllerDefinition = {
   name: 'ttl-after-finished-controller',
+  serviceAccount: 'ttl-after-finished-controller',
   workers: 5,
   reads: [jobs],
   register({ caches, client, clock, enqueueOn }) {

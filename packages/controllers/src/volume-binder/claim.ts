@@ -103,12 +103,13 @@ async function ask(
   if (!storageClass) return tell('ProvisioningFailed', `storageclass.storage.k8s.io "${name}" not found`, 'Warning');
   const { provisioner } = storageClass;
   if (provisioner === noProvisioner) {
-    return tell('FailedBinding', `storageclass.storage.k8s.io "${name}" has no provisioner, and no volume fits`);
+    const message = `storageclass.storage.k8s.io "${name}" has no provisioner, and no volume fits`;
+    return tell('ProvisioningFailed', message, 'Warning');
   }
   if (provisionerAnnotations.some((key) => claim.metadata.annotations?.[key] !== provisioner)) {
     const annotations = Object.fromEntries(provisionerAnnotations.map((key) => [key, provisioner]));
-    const patch = { type: 'application/merge-patch+json', body: { metadata: { annotations } } } as const;
-    await client.resource(persistentVolumeClaims).patch(claim.metadata, patch, { signal });
+    const metadata = { ...claim.metadata, annotations: { ...claim.metadata.annotations, ...annotations } };
+    await client.resource(persistentVolumeClaims).update({ ...claim, metadata }, { signal });
   }
   const who = `Waiting for a volume to be created either by the external provisioner '${provisioner}' or manually by the system administrator.`;
   const hint = 'If volume creation is delayed, please verify that the provisioner is running and correctly registered.';

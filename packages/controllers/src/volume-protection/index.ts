@@ -38,6 +38,7 @@ function isHeldBy(finalizer: string, { metadata }: KubeObject): boolean {
 
 export const claimProtectionController: ControllerDefinition = {
   name: 'persistentvolumeclaim-protection-controller',
+  serviceAccount: 'pvc-protection-controller',
   workers: 2,
   reads: [persistentVolumeClaims, pods],
   register(context) {
@@ -63,6 +64,7 @@ export const claimProtectionController: ControllerDefinition = {
 
 export const volumeProtectionController: ControllerDefinition = {
   name: 'persistentvolume-protection-controller',
+  serviceAccount: 'pv-protection-controller',
   workers: 2,
   reads: [persistentVolumes],
   register(context) {
@@ -83,6 +85,7 @@ export const volumeProtectionController: ControllerDefinition = {
 
 export const attributesClassProtectionController: ControllerDefinition = {
   name: 'volumeattributesclass-protection-controller',
+  serviceAccount: 'volumeattributesclass-protection-controller',
   workers: 1,
   reads: [volumeAttributesClasses, persistentVolumeClaims, persistentVolumes],
   register(context) {

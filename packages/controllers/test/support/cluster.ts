@@ -18,6 +18,7 @@ import { type ApiClient, type MemoryServer, createMemoryServer, isConflict, isNo
 import { type ManualClock, createManualClock, seededRandomness } from '@flotilla/base';
 import { type ControllersOptions, type RunningControllers, startControllers } from '@flotilla/controllers';
 import type { Test } from 'tap';
+import { clientWithStockRole } from './stock-roles.ts';
 
 export interface Cluster {
   readonly clock: ManualClock;
@@ -59,7 +60,14 @@ export async function startCluster(
     },
     async startControllers(overrides = {}) {
       const identity = `controllers-${running.length + 1}`;
-      const started = await startControllers({ client: server.client(), identity, clock, randomness, ...overrides });
+      const started = await startControllers({
+        client: server.client(),
+        clientAs: clientWithStockRole,
+        identity,
+        clock,
+        randomness,
+        ...overrides,
+      });
       running.push(started);
       return started;
     },

@@ -1,5 +1,6 @@
 /** The default RoleBindings and ClusterRoleBindings. */
 import type { rbacV1 } from '@flotilla/api';
+import { accountUserName } from '../../request/user.ts';
 import { controllerRoles } from './controller-roles.ts';
 
 export interface BindingRow {
@@ -15,7 +16,8 @@ const group = (name: string): rbacV1.Subject => ({ kind: 'Group', apiGroup, name
 const account = (name: string): rbacV1.Subject => ({ kind: 'ServiceAccount', namespace: 'kube-system', name });
 
 const scheduler = user('system:kube-scheduler');
-const manager = user('system:kube-controller-manager');
+export const controllerManager = 'system:kube-controller-manager';
+const manager = user(controllerManager);
 const controllerPrefix = 'system:controller:';
 
 export const clusterBindings: readonly BindingRow[] = [
@@ -32,8 +34,8 @@ export const clusterBindings: readonly BindingRow[] = [
   { name: 'system:public-info-viewer', subjects: [group('system:authenticated'), group('system:unauthenticated')] },
   { name: 'system:service-account-issuer-discovery', subjects: [group('system:serviceaccounts')] },
   { name: 'system:volume-scheduler', subjects: [scheduler] },
-  // Kubernetes binds each role to a controller's own ServiceAccount. Our controllers share one identity, since all
-  // their writes carry one fence.
+  // Kubernetes binds each role to a controller's own ServiceAccount. Ours share one identity, unless they run with
+  // `--use-service-account-credentials`.
   ...controllerRoles.map(({ name }) => ({ name: controllerPrefix + name, subjects: [account(name), manager] })),
   { name: 'flotilla:kube-scheduler', subjects: [scheduler] },
   { name: 'flotilla:kube-controller-manager', subjects: [manager] },
@@ -64,3 +66,11 @@ export const namespaceBindings: readonly BindingRow[] = [
   { name: 'kube-system/system:controller:cloud-provider', subjects: [account('cloud-provider')] },
   { name: 'kube-system/system:controller:token-cleaner', subjects: [account('token-cleaner')] },
 ];
+
+/** The user names of the ServiceAccounts that are bound to a controller's role. */
+export const controllerAccounts: ReadonlySet<string> = new Set(
+  [...clusterBindings, ...namespaceBindings]
+    .filter(({ name }) => name.includes(controllerPrefix))
+    .flatMap(({ subjects }) => subjects.filter(({ kind }) => kind === 'ServiceAccount'))
+    .map(({ name }) => accountUserName({ namespace: 'kube-system', name })),
+);

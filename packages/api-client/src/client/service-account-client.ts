@@ -1,0 +1,91 @@
+/**
+ * A client that acts as a ServiceAccount, as each controller of kube-controller-manager does. Another client creates the account and
+ * requests its tokens, at the first call and whenever a token is about to expire or is rejected.
+ */
+import { type KubeObject, serviceAccounts } from '@flotilla/api';
+import { type Clock, isRecord, systemClock } from '@flotilla/base';
+import { isAlreadyExists, isNotFound, isUnauthorized } from '../transport/errors.ts';
+import { badResponse } from '../transport/json.ts';
+import type { CallOptions, Transport } from '../transport/transport.ts';
+import { type ApiClient, type ApiClientOptions, type ObjectName, clientOver, createApiClient } from './client.ts';
+
+export interface ServiceAccountClientOptions extends ApiClientOptions {
+  readonly account: ObjectName;
+  /** May create the account and its tokens. Its fence passes to the new client. */
+  readonly issuer: ApiClient;
+  readonly clock?: Clock;
+}
+
+const lifeSeconds = 3600;
+
+/** The credentials in `options` are not used. The client can neither watch nor campaign. */
+export function createServiceAccountClient(options: ServiceAccountClientOptions): ApiClient {
+  const { account, issuer, clock = systemClock, tls, fieldManager = 'flotilla' } = options;
+  let token = { text: '', renewAtMs: -Infinity };
+  let renewal: Promise<void> | undefined;
+  const { transport } = createApiClient({
+    ...options,
+    transport: issuer.transport.protocol() === 'rest' ? 'rest' : options.transport,
+    // A certificate would take precedence over the token.
+    tls: tls && { ca: tls.ca, serverName: tls.serverName },
+    token: () => token.text,
+  });
+  const renew = async (call: CallOptions): Promise<void> => {
+    const renewAtMs = clock.monotonicMs() + lifeSeconds * 800;
+    token = { text: await requestToken(issuer, account, call), renewAtMs };
+  };
+  const send = async <T>({ signal }: CallOptions, call: () => Promise<T>): Promise<T> => {
+    for (let isRetry = false; ; isRetry = true) {
+      if (clock.monotonicMs() >= token.renewAtMs)
+        await (renewal ??= renew({ signal }).finally(() => (renewal = undefined)));
+      const used = token;
+      try {
+        return await call();
+      } catch (error) {
+        // The account was deleted, or the signing key replaced. The server has not looked at the request.
+        if (isRetry || !isUnauthorized(error)) throw error;
+        used.renewAtMs = -Infinity;
+      }
+    }
+  };
+  const { createMany } = transport;
+  const authenticated: Transport = {
+    ...transport,
+    discover: (call) => send(call, () => transport.discover(call)),
+    get: (ref, call) => send(call, () => transport.get(ref, call)),
+    list: (ref, call) => send(call, () => transport.list(ref, call)),
+    create: (ref, object, call) => send(call, () => transport.create(ref, object, call)),
+    ...(createMany && { createMany: (creations, call) => send(call, () => createMany(creations, call)) }),
+    update: (ref, object, call) => send(call, () => transport.update(ref, object, call)),
+    patch: (ref, patch, call) => send(call, () => transport.patch(ref, patch, call)),
+    delete: (ref, body, call) => send(call, () => transport.delete(ref, body, call)),
+  };
+  return clientOver(authenticated, { fieldManager, fence: issuer.fence });
+}
+
+async function requestToken(issuer: ApiClient, account: ObjectName, call: CallOptions): Promise<string> {
+  const accounts = issuer.resource(serviceAccounts);
+  const spec = { expirationSeconds: lifeSeconds };
+  const request = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata: account, spec };
+  const ask = (): Promise<unknown> => accounts.subresource('token').create(account, request as KubeObject, call);
+  const createAndAsk = async (error: unknown): Promise<unknown> => {
+    if (!isNotFound(error)) throw error;
+    await accounts
+      .create({ apiVersion: 'v1', kind: 'ServiceAccount', metadata: account }, call)
+      .catch((failure: unknown) => {
+        if (!isAlreadyExists(failure)) throw failure;
+      });
+    return await ask();
+  };
+  // Callers take a NotFound to be about their own object.
+  const answer = await ask()
+    .catch(createAndAsk)
+    .catch((error: unknown) => {
+      throw isNotFound(error)
+        ? badResponse(`no token for the ServiceAccount ${account.name}: ${error.message}`)
+        : error;
+    });
+  const token = isRecord(answer) && isRecord(answer['status']) ? answer['status']['token'] : undefined;
+  if (typeof token !== 'string') throw badResponse('the TokenRequest has no token');
+  return token;
+}
