@@ -87,7 +87,7 @@ chaos-cluster: build ## put a cluster of five machines through faults (ROUNDS=12
 # As root, after `make tools`. docs/developing.md has the other variables.
 differential: build ## compare answers and histories with the real Kubernetes (REQUESTS=10000 HISTORIES=110 SEED=1)
 	node dist-test/differential/requests/main.js
-	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) TAP_TIMEOUT=0 node dist-test/differential/histories/main.js
+	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/histories/histories.long.test.js
 
 # Other releases of Node than the one at hand: npm has the binaries.
 NODE_PACKAGE := node-linux-$(if $(filter aarch64,$(shell uname -m)),arm64,x64)

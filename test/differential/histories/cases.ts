@@ -1,12 +1,23 @@
 /** Histories in which Flotilla once differed from Kubernetes, or that wait for a timer which random ones leave out. */
-import { deployments, endpoints, jobs, podDisruptionBudgets, pods, replicaSets, services } from '@flotilla/api';
-import { type Step, create, endTermination, onPod, remove, setTemplate } from './steps.ts';
-import { type History, jobTemplate, selector, templateOf, yearlyCronJob } from './subjects.ts';
+import {
+  daemonSets,
+  deployments,
+  endpoints,
+  jobs,
+  persistentVolumeClaims,
+  podDisruptionBudgets,
+  pods,
+  replicaSets,
+  services,
+  storageClasses,
+} from '@flotilla/api';
+import { type Step, create, endTermination, onPod, remove, setTemplate, together } from './steps.ts';
+import { type History, claimSpec, jobTemplate, selector, templateOf, yearlyCronJob } from './subjects.ts';
 
 const template = templateOf('one');
 const deployment = (spec: object): Step => create(deployments, 'web', { spec: { selector, template, ...spec } });
 
-const steps: Record<string, () => readonly Step[]> = {
+const steps: Record<string, History['stepsIn']> = {
   'a stray pod under a budget blocks no eviction': () => [
     deployment({ replicas: 3 }),
     create(pods, 'stray', template),
@@ -32,6 +43,26 @@ const steps: Record<string, () => readonly Step[]> = {
   },
   'a Job exceeds its deadline': () => [
     create(jobs, 'web', { spec: { activeDeadlineSeconds: 3, parallelism: 0, template: jobTemplate } }),
+  ],
+  'Endpoints are grouped by port': () => {
+    const ports = [
+      { name: 'named', port: 80, targetPort: 'http' },
+      { name: 'numbered', port: 90 },
+    ];
+    const variants = ['one', 'two', 'portless', 'never-ready'] as const;
+    const added = variants.map((variant) => create(pods, variant, templateOf(variant)));
+    return [together(...added), create(services, 'web', { spec: { selector: selector.matchLabels, ports } })];
+  },
+  'a DaemonSet is not updated while its surge pods are unready': () => {
+    const updateStrategy = { rollingUpdate: { maxSurge: '100%', maxUnavailable: 0 } };
+    return [
+      create(daemonSets, 'web', { spec: { selector, template, updateStrategy } }),
+      setTemplate(daemonSets, 'web', templateOf('never-ready')),
+    ];
+  },
+  'a claim warns that its class has no provisioner': ({ namespace }) => [
+    create(storageClasses, namespace, { provisioner: 'kubernetes.io/no-provisioner' }),
+    create(persistentVolumeClaims, 'data', { spec: claimSpec(namespace) }),
   ],
   'handwritten Endpoints go with their Service': () => [
     create(services, 'web', { spec: { ports: [{ port: 80 }] } }),

@@ -184,7 +184,7 @@ const replicated =
     };
   };
 
-function claimSpec(storageClassName: string, storage = '1Gi') {
+export function claimSpec(storageClassName: string, storage = '1Gi') {
   return { storageClassName, accessModes: ['ReadWriteOnce'], resources: { requests: { storage } } };
 }
 

@@ -36,6 +36,9 @@ const chance: readonly (readonly [RegExp, string])[] = [
   [/(zone":|"forZones":\[\{"name":|"forNodes":\[\{"name":)"[^"]+"/g, '$1"PLACE"'],
   // kube-scheduler's plugin for device claims, which ours lacks, adds this to every rejection.
   [/no new claims to deallocate, /g, ''],
+  // A stalled rollout keeps its first reason if no status was written before its pods appeared.
+  [/"reason":"(NewReplicaSetCreated|FoundNewReplicaSet|ReplicaSetUpdated)"/g, '"reason":"PROGRESS"'],
+  [/(?:(?:Created|Found) new replica set (\\"[^"]+")|ReplicaSet (\\"[^"]+") is progressing\.)/g, 'PROGRESS of $1$2'],
   // The name of a pod that was rejected.
   [/(pods \\"[^"]*-)(?:\w{5})?(\\" is forbidden)/g, '$1*$2'],
 ];
@@ -61,6 +64,8 @@ export function viewer(plane: Plane, namespace: string): () => View {
         .replace(/[\da-z-]+/g, (word) => generated.get(word) ?? word)
         .replace(/[\da-z]{6,}/g, (word) => hashes.get(word) ?? word);
       for (const [pattern, replacement] of chance) text = text.replace(pattern, replacement);
+      // A budget that cannot be counted keeps the generation of its last count, which may be of a moment without pods.
+      if (isUncounted(object)) text = text.replace(/"observedGeneration":\d+/g, '"observedGeneration":null');
       const { apiVersion: _, ...plain } = JSON.parse(text) as KubeObject;
       const fields = new Map([...fieldsOf(plain, ''), ...reasonsOf(object, objects, plane.eventsAbout(object))]);
       return { object, fields, name: `${object.kind} ${plain.metadata.name}`, rank: rankOf(fields) };
@@ -98,6 +103,7 @@ function rankOf(fields: ReadonlyMap<string, string>): string {
 /** An empty list or map has no fields, and so equals an absent one. */
 function fieldsOf(value: unknown, path: string): readonly (readonly [string, string])[] {
   if (Array.isArray(value)) {
+    const textOf = (item: unknown): string => fieldsOf(item, `${path}[0]`).join();
     const items: unknown[] = sets.test(path) ? value.toSorted((a, b) => compareText(textOf(a), textOf(b))) : value;
     const keyOf = (item: unknown, index: number): string =>
       String(path.endsWith('conditions') && isRecord(item) ? item['type'] : index);
@@ -109,8 +115,8 @@ function fieldsOf(value: unknown, path: string): readonly (readonly [string, str
     .flatMap((key) => fieldsOf(value[key], path === '' ? key : `${path}.${key}`));
 }
 
-const textOf = (value: unknown): string => fieldsOf(value, '').join();
-
+const isUncounted = (budget: KubeObject): boolean =>
+  (budget as PodDisruptionBudget).status?.conditions?.[0]?.reason === 'SyncFailed';
 const isSelected = (object: KubeObject): boolean => isPod(object) && object.metadata.labels?.['app'] === 'web';
 const isUnbound = (claim: KubeObject): boolean => (claim as PersistentVolumeClaim).spec.volumeName === undefined;
 
@@ -125,8 +131,7 @@ const lasts: Readonly<Record<string, (object: KubeObject, all: readonly KubeObje
   ExternalProvisioning: isUnbound,
   NoPods: (_, all) => !all.some(isSelected),
   UnmanagedPods: (_, all) => all.some((pod) => isSelected(pod) && !controllerOf(pod)),
-  CalculateExpectedPodCountFailed: (budget) =>
-    (budget as PodDisruptionBudget).status?.conditions?.[0]?.reason === 'SyncFailed',
+  CalculateExpectedPodCountFailed: isUncounted,
 };
 
 function reasonsOf(

@@ -1,5 +1,8 @@
-/** Flotilla's controllers and scheduler beside those of Kubernetes. `HISTORIES` sets the number of random histories. */
-import { seed } from '@flotilla/base/test/support/test-run';
+/**
+ * Flotilla's controllers and scheduler beside those of Kubernetes. The small size runs the fixed histories. At full size `HISTORIES` sets
+ * the number of random ones.
+ */
+import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
 import { cases } from './cases.ts';
@@ -7,7 +10,7 @@ import { compareHistories } from './compare.ts';
 import { startPlanes } from './planes.ts';
 import { randomHistory } from './subjects.ts';
 
-const count = Number(process.env['HISTORIES'] ?? 110);
+const count = sized({ small: 0, full: Number(process.env['HISTORIES'] ?? 110) });
 
 t.test('both control planes come to the same state', { skip: controlPlaneMissing() }, async (t) => {
   const histories = [...cases, ...Array.from({ length: count }, (_, i) => randomHistory(seed + i))];
