@@ -15,6 +15,14 @@ export {
   openChannel,
 } from './client.ts';
 export type { HttpHandler, HttpRequest, HttpResponse } from './rpc/http-exchange.ts';
+export {
+  type FrontProxies,
+  type FrontProxySettings,
+  frontProxies,
+  frontProxyNames,
+  frontProxyOptionTable,
+} from './http/front-proxies.ts';
+export { type DistinctHeaders, headerExtra } from './http/header-extra.ts';
 export { type UpgradeListener, asksForWebSocket, listenForUpgrades } from './http/upgrades.ts';
 export { type ClientStream, type StreamOptions, openStream } from './grpc/client-stream.ts';
 export { type WireInteger, clampInteger, fromId, fromUnsignedId, toId, toSafeInteger } from './integers.ts';

@@ -6,17 +6,26 @@ import { once } from 'node:events';
 import { type IncomingMessage, type RequestListener, type Server, createServer as createHttpServer } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import { deepEqual } from '@flotilla/api';
 import { type Logger, limitConnections, messageOf, tlsHandshakeTimeoutMs } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import type { Endpoint, PlainResponse } from '@flotilla/base/metrics';
-import { oneHandshake } from '@flotilla/wire';
+import { type FrontProxies, type FrontProxySettings, frontProxies, oneHandshake } from '@flotilla/wire';
 import { type DelegatedAccess, anonymousUser } from './delegated-access.ts';
 
+/** Without either, clients need a token. */
+export interface TrustedClients {
+  /** PEM: verifies client certificates. */
+  readonly clientCa?: string | undefined;
+  readonly frontProxy?: FrontProxySettings | undefined;
+}
+
 export interface SecureServing {
-  /** Called at the first connection, and after a change of the client CA. */
+  /** Called at the first connection, and after a change of `trusted`. */
   keyPair(): Promise<KeyPair>;
-  /** PEM: verifies client certificates. Undefined: clients need a token. Called for each connection. */
-  clientCa(): string | undefined;
+  /** Called for each connection. */
+  trusted(): TrustedClients;
   readonly access: DelegatedAccess;
 }
 
@@ -41,11 +50,11 @@ const idleMs = 90_000;
 /** @throws Node's own listen errors, e.g. code `EADDRINUSE` */
 export async function startMetricsServer(options: MetricsServerOptions): Promise<MetricsServer> {
   const { host, port, logger } = options;
-  let http: { readonly clientCa: string | undefined; readonly server: Promise<Server> } | undefined;
+  let http: { readonly trusted: TrustedClients | undefined; readonly server: Promise<Server> } | undefined;
   const listener = createServer({ pauseOnConnect: true }, (socket) => {
     socket.on('error', () => socket.destroy());
-    const clientCa = options.secure?.clientCa();
-    if (!http || http.clientCa !== clientCa) http = { clientCa, server: httpServer(options, clientCa) };
+    const trusted = options.secure?.trusted();
+    if (!http || !deepEqual(http.trusted, trusted)) http = { trusted, server: httpServer(options, trusted) };
     http.server.then(
       (server) => {
         if (socket.destroyed) return;
@@ -71,9 +80,11 @@ export async function startMetricsServer(options: MetricsServerOptions): Promise
   };
 }
 
-async function httpServer(options: MetricsServerOptions, clientCa: string | undefined): Promise<Server> {
+async function httpServer(options: MetricsServerOptions, trusted: TrustedClients = {}): Promise<Server> {
+  const { clientCa, frontProxy } = trusted;
+  const proxies = frontProxy && frontProxies(frontProxy, clientCa);
   const handle: RequestListener = (request, response) =>
-    void respond(options, request)
+    void respond(options, request, proxies)
       .catch((error: unknown): PlainResponse => ({ code: 500, text: messageOf(error) }))
       .then(({ code, text, type = 'text/plain; charset=utf-8' }) =>
         response.writeHead(code, { 'content-type': type }).end(text),
@@ -81,36 +92,46 @@ async function httpServer(options: MetricsServerOptions, clientCa: string | unde
   const { secure } = options;
   if (!secure) return createHttpServer({ keepAliveTimeout: idleMs }, handle).setTimeout(idleMs);
   const { certificate: cert, key } = await secure.keyPair();
+  const ca = [clientCa, frontProxy?.ca].filter((one) => one !== undefined);
   const tls = {
     cert,
     key,
-    ca: clientCa,
+    ca,
     // Without a CA of its own, Node would verify clients against the public ones.
-    requestCert: clientCa !== undefined,
+    requestCert: ca.length > 0,
     rejectUnauthorized: false,
     minVersion: 'TLSv1.2',
     secureOptions: oneHandshake,
     handshakeTimeout: tlsHandshakeTimeoutMs,
   } as const;
-  return createHttpsServer({ ...tls, keepAliveTimeout: idleMs }, handle).setTimeout(idleMs);
+  return createHttpsServer({ ...tls, keepAliveTimeout: idleMs }, handle)
+    .prependListener('secureConnection', (socket: TLSSocket) => proxies?.onConnection(socket))
+    .setTimeout(idleMs);
 }
 
-async function respond({ endpoints, secure }: MetricsServerOptions, request: IncomingMessage): Promise<PlainResponse> {
+async function respond(
+  { endpoints, secure }: MetricsServerOptions,
+  request: IncomingMessage,
+  proxies: FrontProxies | undefined,
+): Promise<PlainResponse> {
   const [path = ''] = (request.url ?? '').split('?', 1);
   const endpoint = endpoints.get(path);
   // Every user may get some paths of the API server, such as `/api/*`. That must not count here.
   const reviewed = endpoint ? path : '/metrics';
   const rejection =
-    secure && endpoint?.isPublic !== true ? await rejectionOf(secure.access, request, reviewed) : undefined;
+    secure && endpoint?.isPublic !== true
+      ? await rejectionOf({ access: secure.access, proxies }, request, reviewed)
+      : undefined;
   return rejection ?? endpoint?.respond() ?? { code: 404, text: '404 page not found' };
 }
 
 async function rejectionOf(
-  access: DelegatedAccess,
+  { access, proxies }: { readonly access: DelegatedAccess; readonly proxies: FrontProxies | undefined },
   request: IncomingMessage,
   path: string,
 ): Promise<PlainResponse | undefined> {
-  const user = await access.authenticate(request);
+  const proxied = proxies?.userOf(request);
+  const user = proxied ? { ...proxied, username: proxied.name } : await access.authenticate(request);
   if (!user) return { code: 401, text: 'Unauthorized' };
   const verb = (request.method ?? '').toLowerCase();
   // Anonymous requests are not reviewed: anybody could keep the API server busy with them.

@@ -3,7 +3,7 @@
  * name the user. Several API servers add to it what each of them accepts; certificates that have expired go.
  */
 import { X509Certificate } from 'node:crypto';
-import type { FrontProxySettings } from '../authentication/front-proxy/front-proxies.ts';
+import type { FrontProxySettings } from '@flotilla/wire';
 import { type Data, type Keeping, keepSystemConfigMap } from '../registry/system-config-map.ts';
 
 export interface AuthenticationSettingsOptions extends Keeping {

@@ -4,7 +4,7 @@
  */
 import type { Agent } from 'node:https';
 import type { APIService } from '@flotilla/api';
-import type { FrontProxySettings } from '../authentication/front-proxy/front-proxies.ts';
+import type { FrontProxySettings } from '@flotilla/wire';
 import type { User } from '../request/user.ts';
 import { askJson } from '../egress/ask-json.ts';
 import type { WebhookNetwork } from '../egress/post-json.ts';

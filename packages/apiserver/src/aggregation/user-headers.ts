@@ -1,5 +1,5 @@
 /** The headers in which a front proxy tells the server behind it who calls. */
-import type { FrontProxySettings } from '../authentication/front-proxy/front-proxies.ts';
+import type { FrontProxySettings } from '@flotilla/wire';
 import type { User } from '../request/user.ts';
 
 /** Characters that the name of a header may have; `%` begins an escape. */

@@ -1,9 +1,14 @@
 /** The credentials of a connection and a request. */
 import type { TLSSocket } from 'node:tls';
 import { unauthorized } from '@flotilla/api';
-import { type CallContext, type ClientCertificate, type HttpRequest, shownCertificate } from '@flotilla/wire';
+import {
+  type CallContext,
+  type ClientCertificate,
+  type FrontProxies,
+  type HttpRequest,
+  shownCertificate,
+} from '@flotilla/wire';
 import type { User } from '../request/user.ts';
-import type { FrontProxies } from './front-proxy/front-proxies.ts';
 
 export interface Credentials {
   /** The user asserted by a front proxy. */

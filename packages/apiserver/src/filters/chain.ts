@@ -10,6 +10,7 @@
 import type { Status } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Tally } from '@flotilla/base/metrics';
+import type { DistinctHeaders } from '@flotilla/wire';
 import type { AuditedCall, AuditedRequest, Auditor } from '../audit/auditor.ts';
 import type { Authenticator } from '../authentication/authenticator.ts';
 import type { Credentials } from '../authentication/credentials.ts';
@@ -18,7 +19,6 @@ import type { Authorizer } from '../authorization/authorizer.ts';
 import type { FlowControl } from '../flow-control/flow-control.ts';
 import type { Seat } from '../flow-control/seat.ts';
 import type { RequestInfo } from '../request/attributes.ts';
-import type { DistinctHeaders } from '../request/header-extra.ts';
 import type { Requester, User } from '../request/user.ts';
 import { impersonate } from './impersonation.ts';
 import type { RequestMetrics } from './metrics.ts';

@@ -1,10 +1,10 @@
 /** Impersonation (`kubectl --as`): a user needs the verb `impersonate` for each name, group and other attribute that it assumes. */
 import { badRequest } from '@flotilla/api';
+import { type DistinctHeaders, headerExtra } from '@flotilla/wire';
 import type { ResourceAttributes } from '../request/attributes.ts';
 import type { Authorizer } from '../authorization/authorizer.ts';
 import { authorize } from '../authorization/authorize.ts';
 import { type User, accountGroups, accountOfUserName, anonymous } from '../request/user.ts';
-import { type DistinctHeaders, headerExtra } from '../request/header-extra.ts';
 
 const authenticatedGroup = 'system:authenticated';
 const unauthenticatedGroup = 'system:unauthenticated';

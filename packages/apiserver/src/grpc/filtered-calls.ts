@@ -3,13 +3,19 @@
  * an unknown client is never read. The other filters need the message, and run when the handler is called.
  */
 import { assert } from '@flotilla/base';
-import { type CallContext, type Method, type RpcError, type RpcServerOptions, resourcesService } from '@flotilla/wire';
+import {
+  type CallContext,
+  type DistinctHeaders,
+  type Method,
+  type RpcError,
+  type RpcServerOptions,
+  resourcesService,
+} from '@flotilla/wire';
 import { callCredentials } from '../authentication/credentials.ts';
 import { type CallHead, FilteredCall, FilteredRequest, type Filters, type RequestResolver } from '../filters/chain.ts';
 import { isImpersonationHeader } from '../filters/impersonation.ts';
 import { createPendingCalls } from '../flow-control/pending-calls.ts';
 import type { RequestInfo } from '../request/attributes.ts';
-import type { DistinctHeaders } from '../request/header-extra.ts';
 import { type Requester, authenticated } from '../request/user.ts';
 import { rpcErrorOf, statusOf } from './errors.ts';
 

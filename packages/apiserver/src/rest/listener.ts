@@ -1,9 +1,8 @@
 /** Serves a REST request: checks its host, runs the filter chain and the route, and sends the response. Any error becomes a Status. */
 import { type Clock, type Logger, messageOf } from '@flotilla/base';
 import { ApiError, type Status, timeout } from '@flotilla/api';
-import type { HttpHandler, HttpRequest, HttpResponse } from '@flotilla/wire';
+import type { FrontProxies, HttpHandler, HttpRequest, HttpResponse } from '@flotilla/wire';
 import { requestCredentials } from '../authentication/credentials.ts';
-import type { FrontProxies } from '../authentication/front-proxy/front-proxies.ts';
 import {
   type Authorized,
   type CallHead,

@@ -1,9 +1,9 @@
 /** The authentication and authorization flags. */
 import type { OptionTable, OptionValues } from '@flotilla/base';
+import { type FrontProxySettings, frontProxyNames, frontProxyOptionTable } from '@flotilla/wire';
 import type { FlagFiles } from '../config/files.ts';
 import type { AccessOptions } from './access.ts';
 import type { AuthenticationFile } from '../authentication/oidc/configuration.ts';
-import { frontProxyOptionTable, frontProxySettings } from '../authentication/front-proxy/flags.ts';
 import { oidcOptionTable, oidcSettings } from '../authentication/oidc/flags.ts';
 import { serviceAccountOptionTable, serviceAccountSettings } from '../authentication/service-accounts/flags.ts';
 import { tokenWebhookOptionTable, tokenWebhookSettings } from '../authentication/webhook/flags.ts';
@@ -106,4 +106,17 @@ async function providersOf(
     );
   }
   return read;
+}
+
+/** Undefined if no front proxy is configured. */
+async function frontProxySettings(
+  flags: OptionValues<typeof frontProxyOptionTable>,
+  files: FlagFiles,
+): Promise<FrontProxySettings | undefined> {
+  for (const flag of Object.keys(frontProxyOptionTable) as (keyof typeof frontProxyOptionTable)[]) {
+    const value = flags[flag];
+    if (Array.isArray(value) && value.includes('')) files.problems.push(`empty value in ${JSON.stringify(flag)}`);
+  }
+  const ca = await files.read('requestheader-client-ca-file', flags['requestheader-client-ca-file']);
+  return ca === undefined ? undefined : { ca, ...frontProxyNames(flags) };
 }

@@ -1,15 +1,11 @@
 /** Authentication and authorization, composed from the server's settings. */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
+import { type FrontProxies, type FrontProxySettings, frontProxies } from '@flotilla/wire';
 import type { KindCaches } from '../cache/kind-caches.ts';
 import type { Answer, Exchange } from '../http/exchange.ts';
 import type { Freshness } from '../cache/freshness.ts';
 import { type Authenticator, createAuthenticator, forThisServer } from '../authentication/authenticator.ts';
 import { bootstrapTokens } from '../authentication/bootstrap-tokens.ts';
-import {
-  type FrontProxies,
-  type FrontProxySettings,
-  frontProxies,
-} from '../authentication/front-proxy/front-proxies.ts';
 import { type NodeKeyGuard, nodeIdentities, nodeRevocations } from '../authentication/node-identities.ts';
 import { type ServerKeyFiles, serverTokenUsers } from '../authentication/server-tokens.ts';
 import { idTokens } from '../authentication/oidc/id-tokens.ts';

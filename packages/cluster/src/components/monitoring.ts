@@ -26,10 +26,14 @@ import {
   gaugeOf,
   processMetrics,
 } from '@flotilla/base/metrics';
+import { type FrontProxySettings, frontProxies, frontProxyNames, frontProxyOptionTable } from '@flotilla/wire';
 import type { StartedDaemon } from './component.ts';
 import { selfSignedCertificate } from './self-signed.ts';
 
 const file = (help: string) => ({ kind: 'string', placeholder: 'FILE', help }) as const;
+
+const headers = (flag: keyof typeof frontProxyOptionTable, usual: string) =>
+  ({ kind: 'list', placeholder: 'NAME,…', help: frontProxyOptionTable[flag].help, default: [usual] }) as const;
 
 export const monitoringFlags = {
   'secure-port': {
@@ -45,6 +49,10 @@ export const monitoringFlags = {
   'client-ca-file': file(
     "CA that verifies client certificates at --secure-port. Default: the cluster's with --authentication-kubeconfig, else clients need a token",
   ),
+  ...frontProxyOptionTable,
+  'requestheader-username-headers': headers('requestheader-username-headers', 'X-Remote-User'),
+  'requestheader-group-headers': headers('requestheader-group-headers', 'X-Remote-Group'),
+  'requestheader-extra-headers-prefix': headers('requestheader-extra-headers-prefix', 'X-Remote-Extra-'),
   'authentication-kubeconfig': file('Kubeconfig for TokenReviews. Default: --kubeconfig'),
   'authorization-kubeconfig': file('Kubeconfig for SubjectAccessReviews. Default: --kubeconfig'),
   'health-address': {
@@ -135,24 +143,54 @@ async function secureServing(
   const authenticator = await clientOf(flags['authentication-kubeconfig']);
   const { authenticate } = createDelegatedAccess(authenticator, systemClock);
   const { allows } = createDelegatedAccess(await clientOf(flags['authorization-kubeconfig']), systemClock);
-  const clientCa = await readFlag(flags, 'client-ca-file');
-  const asksCluster = clientCa === undefined && flags['authentication-kubeconfig'] !== undefined;
   return {
     keyPair: async () =>
       certificate !== undefined && key !== undefined ? { certificate, key } : selfSignedCertificate(),
-    clientCa: asksCluster ? followClientCa(authenticator, logger, ends) : () => clientCa,
+    trusted: await trustedClients(flags, { client: authenticator, logger }, ends),
     access: { authenticate, allows },
   };
 }
 
-/** The API server publishes the CA of its clients. kubeadm relies on that: it gives the scheduler no `--client-ca-file`. */
-function followClientCa(client: ApiClient, logger: Logger, ends: EndStep[]): SecureServing['clientCa'] {
+/** The API server publishes its own settings, which apply where a flag is absent. kubeadm gives the scheduler neither CA. */
+async function trustedClients(
+  flags: Flags,
+  { client, logger }: Pick<Monitored, 'client' | 'logger'>,
+  ends: EndStep[],
+): Promise<SecureServing['trusted']> {
+  const clientCa = await readFlag(flags, 'client-ca-file');
+  const ca = await readFlag(flags, 'requestheader-client-ca-file');
+  const frontProxy = ca === undefined ? undefined : { ca, ...frontProxyNames(flags) };
+  // Rejects a file without certificates now, and not at the first connection.
+  if (frontProxy) frontProxies(frontProxy, clientCa);
+  if (flags['authentication-kubeconfig'] === undefined || (clientCa !== undefined && frontProxy))
+    return () => ({ clientCa, frontProxy });
   const [namespace, name] = ['kube-system', 'extension-apiserver-authentication'];
   const informer = createInformer(client, configMaps, { namespace, fieldSelector: `metadata.name=${name}`, logger });
   const group = createTaskGroup();
   informer.start(group);
   ends.unshift(() => group.close());
-  return () => informer.get(nameKey({ namespace, name }))?.data?.['client-ca-file'];
+  return () => {
+    const data = informer.get(nameKey({ namespace, name }))?.data ?? {};
+    return { clientCa: clientCa ?? data['client-ca-file'], frontProxy: frontProxy ?? publishedFrontProxy(data) };
+  };
+}
+
+/** Undefined if none is published. A malformed list must not read as an empty one, which allows any name. */
+function publishedFrontProxy(data: Readonly<Record<string, string>>): FrontProxySettings | undefined {
+  const { 'requestheader-client-ca-file': ca, ...lists } = data;
+  if (ca === undefined) return undefined;
+  const flags = Object.keys(frontProxyOptionTable).map((flag) => [flag, namesIn(lists[flag] ?? '[]')] as const);
+  if (flags.some(([, names]) => names === undefined)) return undefined;
+  return { ca, ...frontProxyNames(Object.fromEntries(flags) as Parameters<typeof frontProxyNames>[0]) };
+}
+
+function namesIn(json: string): readonly string[] | undefined {
+  try {
+    const value: unknown = JSON.parse(json) ?? [];
+    return Array.isArray(value) ? value.map(String) : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Reads the file that a flag names. @throws OperatingError `INVALID_OPTIONS` */

@@ -5,10 +5,8 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
-import { OperatingError, messageOf } from '@flotilla/base';
-import type { HttpRequest } from '@flotilla/wire';
-import { type User, anonymous, authenticated } from '../../request/user.ts';
-import { type DistinctHeaders, headerExtra } from '../../request/header-extra.ts';
+import { OperatingError, type OptionTable, type OptionValues, messageOf } from '@flotilla/base';
+import { type DistinctHeaders, headerExtra } from './header-extra.ts';
 
 /** Settings for authenticating proxies, which pass the user in request headers. Header names are in lower case. */
 export interface FrontProxySettings {
@@ -24,6 +22,48 @@ export interface FrontProxySettings {
   readonly extraHeaderPrefixes: readonly string[];
 }
 
+const headers = { kind: 'list', default: [], placeholder: 'NAME,…' } as const;
+
+export const frontProxyOptionTable = {
+  'requestheader-client-ca-file': {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: 'CA bundle for front proxies, which pass the user in request headers',
+  },
+  'requestheader-allowed-names': {
+    ...headers,
+    help: 'Allowed common names of front proxy certificates. Default: any',
+  },
+  'requestheader-username-headers': { ...headers, help: 'Request headers with the user name, such as X-Remote-User' },
+  'requestheader-uid-headers': { ...headers, help: 'Request headers with the UID, such as X-Remote-Uid' },
+  'requestheader-group-headers': { ...headers, help: 'Request headers with the groups, such as X-Remote-Group' },
+  'requestheader-extra-headers-prefix': {
+    ...headers,
+    help: 'Prefixes of request headers with extra fields, such as X-Remote-Extra-',
+  },
+} as const satisfies OptionTable;
+
+/** The settings that the flags give, beside the CA. */
+export function frontProxyNames(
+  flags: Omit<OptionValues<typeof frontProxyOptionTable>, 'requestheader-client-ca-file'>,
+): Omit<FrontProxySettings, 'ca'> {
+  const inLowerCase = (list: readonly string[]): readonly string[] => list.map((name) => name.toLowerCase());
+  return {
+    allowedNames: flags['requestheader-allowed-names'],
+    usernameHeaders: inLowerCase(flags['requestheader-username-headers']),
+    uidHeaders: inLowerCase(flags['requestheader-uid-headers']),
+    groupHeaders: inLowerCase(flags['requestheader-group-headers']),
+    extraHeaderPrefixes: inLowerCase(flags['requestheader-extra-headers-prefix']),
+  };
+}
+
+export interface ProxiedUser {
+  readonly name: string;
+  readonly groups: readonly string[];
+  readonly uid?: string;
+  readonly extra?: Readonly<Record<string, readonly string[]>>;
+}
+
 export interface FrontProxies {
   /**
    * Must be called for each connection before its first request. Afterwards `socket.authorized` means that a client CA
@@ -31,7 +71,7 @@ export interface FrontProxies {
    */
   onConnection(socket: TLSSocket): void;
   /** The user asserted by a front proxy; undefined if the request is not from one, or names no user. */
-  userOf(request: HttpRequest): User | undefined;
+  userOf(request: { readonly socket: unknown; readonly headersDistinct: DistinctHeaders }): ProxiedUser | undefined;
 }
 
 /** Maximum length of a certificate chain. */
@@ -85,7 +125,7 @@ function isAllowed(socket: TLSSocket, allowedNames: readonly string[]): boolean 
   return typeof name === 'string' && allowedNames.includes(name);
 }
 
-function namedUser(headers: DistinctHeaders, settings: FrontProxySettings): User | undefined {
+function namedUser(headers: DistinctHeaders, settings: FrontProxySettings): ProxiedUser | undefined {
   const values = (names: readonly string[]): readonly string[] =>
     names.flatMap((name) => headers[name] ?? []).filter((value) => value !== '');
   const [name] = values(settings.usernameHeaders);
@@ -95,6 +135,7 @@ function namedUser(headers: DistinctHeaders, settings: FrontProxySettings): User
   const extra = headerExtra(headers, settings.extraHeaderPrefixes);
   const more = { ...(uid !== undefined && { uid }), ...(Object.keys(extra).length > 0 && { extra }) };
   // A proxy may also forward anonymous requests.
-  const isKnown = name !== anonymous.name && !groups.some((group) => anonymous.groups.includes(group));
-  return isKnown ? authenticated(name, groups, more) : { name, groups, ...more };
+  const isAnonymous = name === 'system:anonymous' || groups.includes('system:unauthenticated');
+  const added = isAnonymous || groups.includes('system:authenticated') ? [] : ['system:authenticated'];
+  return { name, groups: [...groups, ...added], ...more };
 }
