@@ -40,7 +40,7 @@ const auditPolicy = {
 /** The path of a file of the repository. */
 export const repositoryFile = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
-export const rightsManifest = repositoryFile('examples/rights-on-kubernetes.yaml');
+const rightsManifest = repositoryFile('examples/rights-on-kubernetes.yaml');
 
 /** With the default Lease, a leader exits when the machine stalls for 10 s. */
 export function flagsOf(part: Part, maker: Maker): readonly string[] {
@@ -93,14 +93,17 @@ interface AuditEvent {
   readonly annotations?: Readonly<Record<string, string>>;
 }
 
+export function auditEvents({ plane }: MixedCluster): readonly AuditEvent[] {
+  const lines = readFileSync(plane.host.path(auditLog), 'utf8').split('\n').slice(0, -1);
+  return lines.map((line) => JSON.parse(line) as AuditEvent);
+}
+
 /**
  * The requests of components that RBAC has refused. Left out are nodes, because the Node authorizer refuses what a pod needs until it has
  * seen the pod; kubeadm's requests for what may be absent; and the gRPC calls by which our components recognize kube-apiserver.
  */
-export function forbiddenRequests({ plane }: MixedCluster): readonly string[] {
-  const lines = readFileSync(plane.host.path(auditLog), 'utf8').split('\n').slice(0, -1);
-  const requests = lines
-    .map((line) => JSON.parse(line) as AuditEvent)
+export function forbiddenRequests(cluster: MixedCluster): readonly string[] {
+  const requests = auditEvents(cluster)
     .filter(({ annotations }) => annotations?.['authorization.k8s.io/decision'] === 'forbid')
     .filter(({ user }) => !/^system:(node:|bootstrap:|anonymous$)/.test(user.username ?? ''))
     .filter(({ requestURI }) => !requestURI.startsWith('/flotilla.v1.'))

@@ -2,11 +2,9 @@
 import { writeFileSync } from 'node:fs';
 import { deployments, leases, nodes, pods } from '@flotilla/api';
 import type { Test } from 'tap';
-import { type ControlPlane, type Maker, adminKubeconfig, startControlPlane } from '../control-plane/control-plane.ts';
+import { type ControlPlane, type Maker, startControlPlane } from '../control-plane/control-plane.ts';
 import { until } from '../e2e/support/until.ts';
 import type { Daemon } from '../hosts/commands.ts';
-import { kubernetesProgram } from '../tools/programs.ts';
-import { rightsManifest } from './cluster.ts';
 
 const leaseSeconds = 30;
 const elections = [
@@ -36,10 +34,17 @@ async function readLeases({ api }: ControlPlane) {
   return (await Promise.all(elections.map(({ lease }) => read(lease)))).map(({ spec }) => spec);
 }
 
+export async function addNode({ api }: ControlPlane): Promise<void> {
+  const status = { capacity: { pods: '10000' } };
+  const metadata = { name: 'n1', labels: { 'kubernetes.io/hostname': 'n1' } };
+  await api.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata, spec: {}, status });
+}
+
 /** A Deployment gets a pod, and the pod a node. */
-async function untilWorkIsDone({ api }: ControlPlane, name: string): Promise<void> {
+export async function untilWorkIsDone({ api }: ControlPlane, name: string): Promise<void> {
   const labels = { app: name };
-  const spec = { containers: [{ name: 'c', image: 'none' }], tolerations: [{ operator: 'Exists' }] };
+  const nodeSelector = { 'kubernetes.io/hostname': 'n1' };
+  const spec = { containers: [{ name: 'c', image: 'none' }], nodeSelector, tolerations: [{ operator: 'Exists' }] };
   await api.resource(deployments).create({
     apiVersion: 'apps/v1',
     kind: 'Deployment',
@@ -79,11 +84,9 @@ async function handOver(t: Test, plane: ControlPlane, leaders: readonly Daemon[]
 
 export async function takeTurns(t: Test, apiserver: Maker): Promise<void> {
   const plane = await startControlPlane(t, { store: apiserver, apiserver });
-  const { host, api, tls } = plane;
+  const { host, tls } = plane;
   writeFileSync(host.path('/etc/admin.pem'), tls.cert + tls.key);
-  await host.sh('"$1" --kubeconfig "$2" apply -f "$3"', kubernetesProgram('kubectl'), adminKubeconfig, rightsManifest);
-  const status = { capacity: { pods: '10' } };
-  await api.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, spec: {}, status });
+  await addNode(plane);
 
   const real = await startPair(plane, 'real');
   await untilWorkIsDone(plane, 'first');

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type KubeObject, daemonSets, deployments, leases, replicaSets, statefulSets } from '@flotilla/api';
 import { type ResourceType, discoverResources, unlessNotFound } from '@flotilla/api-client';
 import type { Test } from 'tap';
-import { type Maker, untilHealthy } from '../control-plane/control-plane.ts';
+import { type ControlPlane, type Maker, untilHealthy } from '../control-plane/control-plane.ts';
 import { staticContainer } from '../control-plane/kubeadm-files.ts';
 import { until } from '../e2e/support/until.ts';
 import { allOurs, allReal, withoutAddOns } from './cells.ts';
@@ -47,7 +47,7 @@ function withoutEmpty(object: KubeObject): KubeObject {
 }
 
 /** All stored objects by their UIDs. Leases and Events come and go. */
-async function inventory({ plane: { api } }: MixedCluster): Promise<ReadonlyMap<string, KubeObject>> {
+async function inventory({ api }: ControlPlane): Promise<ReadonlyMap<string, KubeObject>> {
   const objects = new Map<string, KubeObject>();
   for (const type of (await discoverResources(api)).resources) {
     if (!type.verbs.includes('watch') || ['leases', 'events'].includes(type.plural)) continue;
@@ -58,12 +58,16 @@ async function inventory({ plane: { api } }: MixedCluster): Promise<ReadonlyMap<
 }
 
 /** An API server rewrites its default objects at its start, and makes the APIServices of its own groups anew. */
-async function replaceApiServer(t: Test, cluster: MixedCluster, maker: Maker): Promise<void> {
-  const { plane } = cluster;
-  const before = [...(await inventory(cluster))].filter(([, { kind }]) => kind !== 'APIService');
+export async function replaceApiServer(
+  t: Test,
+  plane: ControlPlane,
+  maker: Maker,
+  flags = flagsOf('apiserver', maker),
+): Promise<void> {
+  const before = [...(await inventory(plane))].filter(([, { kind }]) => kind !== 'APIService');
   await plane.daemons.apiserver?.stop('SIGKILL');
-  await plane.start('apiserver', maker, flagsOf('apiserver', maker));
-  const after = await inventory(cluster);
+  await plane.start('apiserver', maker, flags);
+  const after = await inventory(plane);
   const missing = before.filter(([uid]) => !after.has(uid)).map(([, { kind, metadata }]) => `${kind} ${metadata.name}`);
   t.same(missing, [], `all ${before.length} objects are there`);
   const kept = before.filter(
@@ -123,13 +127,13 @@ async function untilAdopted(t: Test, cluster: MixedCluster): Promise<void> {
 
 async function moveIn(t: Test, cluster: MixedCluster): Promise<void> {
   await replaceStore(cluster, 'flotilla', 'real');
-  await replaceApiServer(t, cluster, 'flotilla');
+  await replaceApiServer(t, cluster.plane, 'flotilla');
   await replaceLeaders(cluster, 'flotilla');
 }
 
 async function moveOut(t: Test, cluster: MixedCluster): Promise<void> {
   const { cell, worker, network } = cluster;
-  await replaceApiServer(t, cluster, 'real');
+  await replaceApiServer(t, cluster.plane, 'real');
   // The revisions begin anew, so every client must be restarted.
   await worker.restart(async () => {
     await network['proxy']?.stop();

@@ -5,10 +5,8 @@ import { endpointSlices, ingressClasses } from '@flotilla/api';
 import type { Maker } from '../control-plane/control-plane.ts';
 import { kubeadmConfig, podCidr } from '../control-plane/kubeadm-files.ts';
 import type { Daemon } from '../hosts/commands.ts';
-import { kubernetesProgram, programPath } from '../tools/programs.ts';
+import { addOnProgram, kubernetesProgram } from '../tools/programs.ts';
 import type { MixedCluster } from './cluster.ts';
-
-const addOnProgram = (name: string): string => join(programPath('add-ons'), 'bin', name);
 
 /** Returns the path of a kubeconfig with a certificate of this user. */
 async function kubeconfigOf({ plane, sh }: MixedCluster, user: string): Promise<string> {

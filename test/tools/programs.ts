@@ -82,6 +82,9 @@ export function programPath(tool: Tool): string {
 /** The path of a program from conda-forge, such as `kubectl`, `helm` or `kube-apiserver`. */
 export const kubernetesProgram = (name: string): string => join(programPath('kubernetes'), 'bin', name);
 
+/** The path of `coredns`, `traefik` or `prometheus`. */
+export const addOnProgram = (name: string): string => join(programPath('add-ons'), 'bin', name);
+
 export const skipsWithoutBuild = 'needs a Go or Java build: make test-long';
 
 /** Returns tap's `skip` for a test that needs `tool`. CI skips Go and Java even where they are cached, so that it is the same everywhere. */

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { jobs, pods } from '@flotilla/api';
 import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
+import { skipWithout } from '../../tools/programs.ts';
 import { clientOf, kubectlOutput, pollApi } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { testPrometheus } from './prometheus.ts';
@@ -79,7 +80,7 @@ t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
   });
 
   if (!isFullSize) return;
-  await t.test('Prometheus scrapes and evaluates rules', { skip: missingTools('prometheus') }, (t) =>
+  await t.test('Prometheus scrapes and evaluates rules', { skip: skipWithout('add-ons') }, (t) =>
     testPrometheus(t, monitored),
   );
 });

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { stringify } from 'yaml';
+import { addOnProgram } from '../../tools/programs.ts';
 import { outputOf, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 import { type Monitored, freePorts, verifiable } from './targets.ts';
@@ -79,9 +80,13 @@ export async function testPrometheus(t: Test, monitored: Monitored): Promise<voi
   writeFileSync(configFile, stringify(configOf(monitored, rulesFile)));
   const address = `127.0.0.1:${(await freePorts(1)).join()}`;
   const flags = [`--config.file=${configFile}`, `--storage.tsdb.path=${join(cluster.directory, 'tsdb')}`];
-  const prometheus = spawn('prometheus', [...flags, `--web.listen-address=${address}`, '--log.level=warn'], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-  });
+  const prometheus = spawn(
+    addOnProgram('prometheus'),
+    [...flags, `--web.listen-address=${address}`, '--log.level=warn'],
+    {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    },
+  );
   const exited = once(prometheus, 'exit');
   t.teardown(async () => {
     prometheus.kill('SIGKILL');
