@@ -75,7 +75,8 @@ export async function startControlPlane(t: Teardown, options: ControlPlaneOption
 
   const daemons: ControlPlane['daemons'] = {};
   const start: ControlPlane['start'] = async (part, maker, flags = []) => {
-    const daemon = host.start(commandOf(host, { part, maker, flags }));
+    // Go programs then spend less CPU time on garbage collection.
+    const daemon = host.start(commandOf(host, { part, maker, flags }), { env: { GOGC: '400' } });
     daemons[part] = daemon;
     await untilHealthy(host, daemon, healthOf(part, flags));
     return daemon;
