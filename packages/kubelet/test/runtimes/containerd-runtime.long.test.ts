@@ -62,6 +62,12 @@ t.test('the pause image is exempt from garbage collection', withContainerd, asyn
   test.equal(pause?.pinned, true);
 });
 
+t.test('the systemd cgroup driver is refused at the start', withContainerd, async (test) => {
+  const other = await startContainerd({ systemdCgroup: true });
+  test.teardown(() => other.close());
+  await test.rejects(other.open(), /set SystemdCgroup = false/);
+});
+
 /** The kubelet on containerd: its pods end with the test. */
 function openContainerdKubelet(test: Test): Promise<KubeletBench> {
   return openKubelet(test, { openRuntime: () => containerd.open() });

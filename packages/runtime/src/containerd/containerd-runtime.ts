@@ -18,7 +18,7 @@ import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
 import { withImageImport } from './image-import.ts';
 import { rotateLogs } from './log-rotation.ts';
-import { podCgroupOf } from './pod-cgroups.ts';
+import { podCgroupOf, usesSystemdDriver } from './pod-cgroups.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
 import { containerFilterToWire } from './to-wire.ts';
 
@@ -45,7 +45,7 @@ export interface ContainerdRuntimeOptions {
   readonly logger: Logger;
 }
 
-/** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer */
+/** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer, `INVALID_OPTIONS` for its systemd driver */
 export async function startContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
   const { endpoint, podCidr, podMaxPids = defaultPodMaxPids, clock, logger } = options;
   const pins = await openSubPathPins(options.subPathDirectory, logger);
@@ -56,20 +56,21 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     options,
   );
   const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, pins, tell: notices.tell });
-  try {
-    if (podCidr !== undefined) {
-      await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config: { pod_cidr: podCidr } } });
-    }
-    await watch.look();
-  } catch (error) {
+  const unavailable = (error: unknown): never => {
     client.close();
-    const reason = messageOf(error);
+    const message = `${messageOf(error)}; start containerd, or set --container-runtime-endpoint`;
+    throw new OperatingError('RUNTIME_UNAVAILABLE', message, { cause: error });
+  };
+  if (podCidr !== undefined) {
+    const network_config = { pod_cidr: podCidr };
+    await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config } }).catch(unavailable);
+  }
+  await watch.look().catch(unavailable);
+  if (await usesSystemdDriver(client).catch(unavailable)) {
+    client.close();
     throw new OperatingError(
-      'RUNTIME_UNAVAILABLE',
-      `${reason}; start containerd, or set --container-runtime-endpoint`,
-      {
-        cause: error,
-      },
+      'INVALID_OPTIONS',
+      "containerd's systemd cgroup driver is not supported: set SystemdCgroup = false in its config.toml, and restart it",
     );
   }
   const group = createTaskGroup();

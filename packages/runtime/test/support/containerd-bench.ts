@@ -72,7 +72,7 @@ while :; do sh -c 'echo $$ >"$1/pid"; exec containerd --config "$1/config.toml"'
 cat
 exit`;
 
-export async function startContainerd(): Promise<Containerd> {
+export async function startContainerd({ systemdCgroup = false } = {}): Promise<Containerd> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
   const couldForward = readFileSync(forwarding, 'utf8');
   const archive = join(directory, 'image.tar');
@@ -81,7 +81,7 @@ export async function startContainerd(): Promise<Containerd> {
     config: [['entrypoint', '/bin/sleep'] as const, ['entrypoint', '1000000000'] as const],
   };
   await copyImage(await buildImage(directory, 'busybox', recipe), `oci-archive:${archive}:${testImage}`);
-  writeSettings(directory);
+  writeSettings(directory, systemdCgroup);
   const subPathDirectory = join(directory, 'kubelet', 'sub-paths');
   mkdirSync(subPathDirectory, { recursive: true });
   execFileSync('mount', ['--bind', '--make-shared', subPathDirectory, subPathDirectory]);
@@ -147,7 +147,7 @@ export async function startContainerd(): Promise<Containerd> {
   };
 }
 
-function writeSettings(directory: string): void {
+function writeSettings(directory: string, systemdCgroup: boolean): void {
   const settings = `version = 2
 root = "${directory}/root"
 state = "${directory}/state"
@@ -161,6 +161,9 @@ state = "${directory}/state"
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = "${plugins}"
     conf_dir = "${directory}/net.d"
+  [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+    runtime_type = "io.containerd.runc.v2"
+    options = { SystemdCgroup = ${systemdCgroup} }
 `;
   writeFileSync(join(directory, 'config.toml'), settings);
   const subnet = `10.${64 + (process.pid % 64)}.${(process.pid >>> 6) % 256}.0/24`;
