@@ -154,6 +154,8 @@ COPY --parents **/main.go /go/`,
     t.equal(cached(await build(context, { noCache: true })), 0);
     await library.remove('built');
     t.equal(cached(await build(context)), 0, 'a step whose layer was collected runs again');
+    // A killed build has left this.
+    writeFiles(directory, { 'images/build/scratch-draft-0-0-a/file': '' });
     await pruneBuildCache(library.store);
     t.equal(cached(await build(context)), 0);
   });

@@ -84,7 +84,7 @@ function draftsOf(place: string): readonly string[] {
   return names.map((name) => join(directory, name));
 }
 
-function hasWriter(draft: string): boolean {
+export function hasWriter(draft: string): boolean {
   const [, pid, startTime = ''] = draftPattern.exec(draft) ?? [];
   return Number(pid) > 0 && isRunning({ pid: Number(pid), startTime, bootId: readBootId() });
 }

@@ -15,7 +15,7 @@ import { pipeline } from 'node:stream/promises';
 import { isRecord } from '@flotilla/base';
 import { identifyChild, readJson, removeTree } from '@flotilla/linux';
 import { type Descriptor, layerTypes } from '../../format/manifest.ts';
-import { commitDraft, draftPath, isLivingDraft, writeDurably } from '../../store/drafts.ts';
+import { commitDraft, draftPath, hasWriter, isLivingDraft, writeDurably } from '../../store/drafts.ts';
 import { spaceGuard } from '../../store/free-space.ts';
 import type { ImageStore } from '../../store/image-store.ts';
 import { type ListedEntry, type Listing, listArchive } from '../files/archives.ts';
@@ -106,7 +106,7 @@ export function openBuildCache(store: ImageStore): BuildCache {
     async close() {
       for (const release of releases) release();
       await removeTree(scratch);
-      await removeAbandoned(directory);
+      await removeAbandoned(directory, isLivingDraft);
     },
   };
 }
@@ -128,9 +128,9 @@ export async function writeFile(path: string, chunks: AsyncIterable<Buffer>) {
 }
 
 /** Removes what killed builds have left. */
-async function removeAbandoned(directory: string): Promise<void> {
+async function removeAbandoned(directory: string, isKept: (draft: string) => boolean): Promise<void> {
   const drafts = readdirSync(directory).filter((name) => name.startsWith('scratch-'));
-  for (const name of drafts) if (!isLivingDraft(join(directory, name))) await removeTree(join(directory, name));
+  for (const name of drafts) if (!isKept(join(directory, name))) await removeTree(join(directory, name));
 }
 
 /** Empties the cache, and removes the layers that no image and no container needs. */
@@ -141,7 +141,7 @@ export async function pruneBuildCache(store: ImageStore): Promise<void> {
     for (const file of files) rmSync(join(directory, name, file), { force: true });
   }
   await removeTree(join(directory, 'mounts'));
-  await removeAbandoned(directory);
+  await removeAbandoned(directory, hasWriter);
   await store.sweep();
 }
 
