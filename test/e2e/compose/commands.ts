@@ -1,5 +1,7 @@
 /** Each command of `flotilla compose`, on projects of busybox. */
+import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { type LayerEntry, busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
@@ -130,17 +132,25 @@ async function testDown(t: Test, cluster: Cluster, project: TestProject): Promis
 
 export async function testAttached(t: Test, cluster: Cluster): Promise<void> {
   const project = openProject(cluster, 'attached');
+  const holder = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => void holder.close());
+  await once(holder, 'listening');
+  const { port } = holder.address() as AddressInfo;
   project.write({
     'compose.yaml': `
 services:
   server: {image: "base:1", command: sh -c 'echo serving; sleep 1000', stop_grace_period: 0s}
-  tests: {image: "base:1", command: sh -c 'echo failing; exit 7', profiles: [other]}`,
+  tests: {image: "base:1", command: sh -c 'echo failing; exit 7', profiles: [other], ports: ["127.0.0.1:${port}:80"]}`,
   });
   const up = project.attach(t, 'up');
   await up.untilPrinted(/^server-1 +\| serving$/m);
   t.equal(await up.interrupt(), 130);
   t.equal(await kubectlOutput(cluster, 'get', 'pods', '-n', 'attached', '-o', 'name'), '', 'Ctrl-C stops the services');
-  t.match(await project.run('up --exit-code-from tests tests'), { code: 7, stdout: 'tests-1  | failing\n' });
+  t.match(await project.run('up --exit-code-from tests tests'), {
+    code: 7,
+    stdout: 'tests-1  | failing\n',
+    stderr: `warning: port ${port} of service tests is in use`,
+  });
 }
 
 export async function testFailures(t: Test, cluster: Cluster): Promise<void> {
@@ -160,6 +170,10 @@ secrets: {outer: {external: true}}`,
   t.notOk(existsSync(join(project.directory, 'never')), 'and nothing is created');
   await kubectlOutput(cluster, 'create', 'secret', 'generic', 'outer', '-n', 'failures', '--from-literal=content=x');
   t.match(await project.run('up -d absent'), { code: 1, stderr: /absent:1/ }, 'a missing image');
+  await loadImages(cluster, [
+    { name: 'absent:1', layers: [await tarOf(busyboxEntries())], config: { Cmd: ['/bin/echo'] } },
+  ]);
+  t.match(await project.run('up -d absent'), { code: 0 }, 'the next up does not wait for the backoff');
   t.match(await project.run('up blocked'), { code: 1, stderr: /dependency broken has failed/ }, 'a failed dependency');
   await project.output('down -v');
   t.equal(await kubectlOutput(cluster, 'get', 'secrets', '-n', 'failures', '-o', 'name'), 'secret/outer\n');

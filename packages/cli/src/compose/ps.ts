@@ -1,5 +1,7 @@
 /** `flotilla compose ps`: a row for each replica, and one for a service that has none yet. */
+import { createServer } from 'node:net';
 import type { Pod } from '@flotilla/api';
+import { codeOf } from '@flotilla/base';
 import type { PublishedPort, StackService } from '@flotilla/compose';
 import { type ProjectState, readState } from '@flotilla/compose/project';
 import { isPortRefused, substitutePortOf } from '@flotilla/proxy';
@@ -66,11 +68,41 @@ function conditionOf({ metadata, spec, status }: Pod, service: StackService): Co
   };
 }
 
-/** Returns each service's ports as text. A local cluster serves them on loopback, and moves those that its user can't bind. */
+/** A local cluster moves the ports that its user can't bind. */
+async function localPortOf(port: number): Promise<number> {
+  return ((await isPortRefused(port)) ? substitutePortOf({ spec: {} }, { port }) : undefined) ?? port;
+}
+
+function isInUse(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy());
+    server.once('error', (error) => resolve(codeOf(error) === 'EADDRINUSE'));
+    server.listen({ host: '127.0.0.1', port }, () => server.close(() => resolve(false)));
+  });
+}
+
+/** Warns of each TCP port that the services will publish and something else holds: its answers would be taken for theirs. */
+export async function warnOfTakenPorts(
+  { report }: Session,
+  services: ReadonlyMap<string, StackService>,
+  before: ProjectState,
+): Promise<void> {
+  const fixedPortsOf = ({ spec }: StackService): number[] =>
+    (spec.ports ?? []).flatMap(({ published, protocol = 'TCP' }) => (protocol === 'TCP' && published) || []);
+  const own = new Set([...before.values()].flatMap(({ object }) => fixedPortsOf(object)));
+  for (const [name, service] of services) {
+    for (const wanted of fixedPortsOf(service).filter((one) => !own.has(one))) {
+      const port = await localPortOf(wanted);
+      if (await isInUse(port))
+        report(`warning: port ${port} of service ${name} is in use on this machine: free it, or publish another one`);
+    }
+  }
+}
+
+/** Returns each service's ports as text. A local cluster serves them on loopback. */
 async function portsIn(state: ProjectState, { isLocal }: Session): Promise<ReadonlyMap<string, string>> {
   async function textOf({ hostIP, published: port = 0, target, protocol = 'TCP' }: PublishedPort): Promise<string> {
-    const substitute = isLocal && (await isPortRefused(port)) ? substitutePortOf({ spec: {} }, { port }) : undefined;
-    return `${hostIP ?? (isLocal ? '127.0.0.1' : '*')}:${substitute ?? port}->${target}/${protocol.toLowerCase()}`;
+    return `${hostIP ?? (isLocal ? '127.0.0.1' : '*')}:${isLocal ? await localPortOf(port) : port}->${target}/${protocol.toLowerCase()}`;
   }
   const texts = new Map<string, string>();
   for (const [name, { object }] of state) {

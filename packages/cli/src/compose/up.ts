@@ -17,7 +17,7 @@ import {
 import { type Images, ensureImages } from './build.ts';
 import { remove, orphansOf } from './down.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
-import { reportPorts } from './ps.ts';
+import { reportPorts, warnOfTakenPorts } from './ps.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
 import { watchProject } from './watch.ts';
 
@@ -176,6 +176,7 @@ async function start(session: Session, project: Project, { flags, images, follow
     report(`warning: found orphan services (${orphans.join(', ')}): --remove-orphans removes them`);
   const recreate = flags.forceRecreate ? 'all' : flags.recreate === false ? 'none' : 'changed';
   const before = followed.current();
+  if (session.isLocal) await warnOfTakenPorts(session, translation.services, before);
   const stored = await applyProject(session, translation, { project, imageIds, recreate });
   await pruneFiles(session);
   const until = flags.wait ? 'healthy' : 'started';

@@ -9,6 +9,7 @@ import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
 import { claimNameOf, contentKey } from '../translation/storage.ts';
 import type { Translation } from '../translation/translate.ts';
+import { isStuck } from './progress.ts';
 import { type FollowedState, type Site, readState } from './project-state.ts';
 
 const types: Readonly<Record<External['kind'], ResourceType>> = {
@@ -27,7 +28,7 @@ export interface ApplyOptions {
   readonly project: Project;
   /** Keyed by service. */
   readonly imageIds: ReadonlyMap<string, string>;
-  /** The services to replace. `changed` includes those that have ended or whose update failed. */
+  /** The services to replace. `changed` includes those that have ended or are stuck, and those whose update failed. */
   readonly recreate: 'changed' | 'all' | 'none';
 }
 
@@ -75,7 +76,7 @@ export async function applyProject(
     const dependencies = Object.entries(project.services[name]?.depends_on ?? {});
     const isForced = recreate === 'all' || dependencies.some(([other, { restart }]) => restart && replaced.has(other));
     const isSame = isDeepStrictEqual(task, old?.spec.task);
-    const runsAgain = old && isSame && (isForced || needsAnotherRun(old));
+    const runsAgain = old && isSame && (isForced || needsAnotherRun(old) || isStuck(state.get(name)));
     if (old && (runsAgain || !isSame)) replaced.add(name);
     const object = { ...wanted, spec: { ...wanted.spec, task: runsAgain ? forced(task) : task } };
     stored.set(name, old && recreate === 'none' ? old : await write(site, object));

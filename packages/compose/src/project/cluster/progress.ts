@@ -53,10 +53,26 @@ export function progressOf(state: ProjectState, name: string, { written, until }
 
 const hasHealthcheck = ({ spec }: StackService): boolean => (spec.task.healthcheck?.test?.[0] ?? 'NONE') !== 'NONE';
 
-function startingProgress(service: ServiceState, until: Goal['until']): Progress | undefined {
-  const containers = service.pods
+function containersOf(service: ServiceState | undefined) {
+  return (service?.pods ?? [])
     .filter((pod) => !isFinished(pod) && !isTerminating(pod))
     .flatMap(({ status }) => status?.containerStatuses ?? []);
+}
+
+/** Whether no replica runs, because of a failure that the kubelet may not retry for minutes. */
+export function isStuck(service: ServiceState | undefined): boolean {
+  const containers = containersOf(service);
+  return (
+    containers.length > 0 &&
+    containers.every(
+      ({ state, restartCount }) =>
+        !state?.running && (restartCount > 0 || hopelessReasons.test(state?.waiting?.reason ?? '')),
+    )
+  );
+}
+
+function startingProgress(service: ServiceState, until: Goal['until']): Progress | undefined {
+  const containers = containersOf(service);
   const stuck = containers.find(({ state }) => hopelessReasons.test(state?.waiting?.reason ?? ''))?.state?.waiting;
   if (stuck) return { outcome: 'failed', text: `Failed: ${stuck.message ?? stuck.reason}` };
   const restarts = Math.max(0, ...containers.map(({ restartCount }) => restartCount));
