@@ -230,6 +230,32 @@ services:
   await project.output('down');
 }
 
+export async function testWatchRestart(t: Test, cluster: Cluster): Promise<void> {
+  const project = openProject(cluster, 'restarts');
+  project.write({
+    'compose.yaml': `
+services:
+  web:
+    build: web
+    stop_grace_period: 0s
+    volumes: ["./settings:/settings"]
+    develop:
+      watch: [{path: web/code, action: sync, target: /code}, {path: settings, action: restart}]`,
+    'web/Dockerfile': 'FROM base:1\nCOPY code /\nCMD cat /code /settings; sleep 1000',
+    'web/code': 'old-',
+    settings: 'one\n',
+  });
+  const watch = project.attach(t, 'up --watch');
+  await watch.untilPrinted(/Watching/);
+  project.write({ settings: 'two\n' });
+  await watch.untilPrinted(/old-two/);
+  project.write({ 'web/code': 'new-' });
+  await watch.untilPrinted(/Synced/);
+  project.write({ settings: 'three\n' });
+  await watch.untilPrinted(/new-three/);
+  t.equal(await watch.interrupt(), 130);
+}
+
 export async function testConvert(t: Test, cluster: Cluster): Promise<void> {
   const project = openProject(cluster, 'plain');
   project.write({

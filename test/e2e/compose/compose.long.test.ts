@@ -7,7 +7,15 @@ import { skipWithout } from '../../tools/programs.ts';
 import { startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 import { postgresVersion } from '../workloads/program-entries.ts';
-import { loadBusybox, testAttached, testConvert, testFailures, testShop, testUpdates } from './commands.ts';
+import {
+  loadBusybox,
+  testAttached,
+  testConvert,
+  testFailures,
+  testShop,
+  testUpdates,
+  testWatchRestart,
+} from './commands.ts';
 import { testGuestbook } from './guestbook.ts';
 
 await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kubectl', 'busybox') }, async (t) => {
@@ -19,6 +27,7 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   await t.test('up in the foreground', (t) => testAttached(t, cluster));
   await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));
   await t.test('scaling, orphans, rebuilds, restarts and a rollback', (t) => testUpdates(t, cluster));
+  await t.test('a restart by watch keeps what was synced', (t) => testWatchRestart(t, cluster));
   await t.test('convert prints manifests that run', (t) => testConvert(t, cluster));
   const skip =
     missingTools('nginx', 'newuidmap') ||

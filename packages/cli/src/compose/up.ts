@@ -190,9 +190,9 @@ async function start(session: Session, project: Project, { flags, images, follow
 function watch(session: Session, project: Project, options: Required<Start>): Promise<void> {
   const { followed, images } = options;
   const flags = { build: true, quietBuild: options.flags.quietBuild ?? false };
-  async function rebuild(name: string): Promise<void> {
+  async function rebuild(name: string, more: Pick<UpFlags, 'forceRecreate'>): Promise<void> {
     const { goals } = await start(session, selectServices(project, [name], { dependencies: false }), {
-      flags,
+      flags: { ...flags, ...more },
       images,
       followed,
     });

@@ -16,7 +16,7 @@ import { type Session, awaitServices, reportService } from './session.ts';
 export interface WatchOptions {
   readonly project: Project;
   readonly followed: FollowedState;
-  readonly rebuild: (service: string) => Promise<void>;
+  readonly rebuild: (service: string, options: { readonly forceRecreate: boolean }) => Promise<void>;
 }
 
 interface Trigger extends WatchRule {
@@ -120,9 +120,10 @@ async function react(
   const service = followed.current().get(name);
   // A restarted container starts from its image, so the files have to get there by a build.
   const { build, develop } = project.services[name] ?? {};
-  const losesFiles = has('restart') && develop?.watch?.some(({ action }) => action.startsWith('sync'));
-  if (build && (has('rebuild') || has('sync+restart') || losesFiles)) return options.rebuild(name);
-  if (service && (has('restart') || has('sync+restart'))) {
+  const restarts = has('restart') || has('sync+restart');
+  const losesFiles = restarts && develop?.watch?.some(({ action }) => action.startsWith('sync'));
+  if (build && (has('rebuild') || losesFiles)) return options.rebuild(name, { forceRecreate: restarts });
+  if (service && restarts) {
     const written = await restartService(session, service.object);
     return awaitServices(session, new Map([[name, { written, until: 'started' }]]), { followed });
   }
