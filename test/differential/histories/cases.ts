@@ -60,6 +60,10 @@ const steps: Record<string, History['stepsIn']> = {
       setTemplate(daemonSets, 'web', templateOf('never-ready')),
     ];
   },
+  'a DaemonSet counts a terminating pod': () => [
+    create(daemonSets, 'web', { spec: { selector, template } }),
+    onPod('terminate slowly', 0),
+  ],
   'a claim warns that its class has no provisioner': ({ namespace }) => [
     create(storageClasses, namespace, { provisioner: 'kubernetes.io/no-provisioner' }),
     create(persistentVolumeClaims, 'data', { spec: claimSpec(namespace) }),

@@ -363,7 +363,9 @@ const quota: Subject = (pick) => {
 const storage: Subject = (pick, place) => {
   const { namespace } = place;
   const volumeBindingMode = pick('Immediate', 'WaitForFirstConsumer');
-  const provisioner = pick('kubernetes.io/no-provisioner', 'example.com/absent');
+  // A pod that waits for an absent provisioner stays in its binding cycle for ten minutes.
+  const none = 'kubernetes.io/no-provisioner';
+  const provisioner = pick(none, volumeBindingMode === 'Immediate' ? 'example.com/absent' : none);
   const sizes = { small: '1Gi', large: '5Gi' };
   const size = () => pick('small', 'large') as keyof typeof sizes;
   // No volume fits both claims, so they do not compete.

@@ -59,7 +59,11 @@ export function viewer(plane: Plane, namespace: string): () => View {
       const [hash, image] = hashOf(object);
       if (hash !== undefined) hashes.set(hash, `HASH(${image})`);
     }
-    const views = objects.map((object) => {
+    // Whether Kubernetes fails to count a budget with a pod whose owner is gone depends on the order of events.
+    const uids = new Set(objects.map(({ metadata }) => metadata.uid));
+    const hasOwnerlessPod = objects.filter(isPod).some((pod) => !uids.has(controllerOf(pod)?.uid ?? pod.metadata.uid));
+    const compared = objects.filter(({ kind }) => !hasOwnerlessPod || kind !== 'PodDisruptionBudget');
+    const views = compared.map((object) => {
       let text = JSON.stringify(object)
         .replace(/[\da-z-]+/g, (word) => generated.get(word) ?? word)
         .replace(/[\da-z]{6,}/g, (word) => hashes.get(word) ?? word);

@@ -9,6 +9,7 @@ import {
   deepEqual,
   generatedName,
   isFinished,
+  isTerminating,
   nodes,
   pods,
   sameWhenStored,
@@ -159,13 +160,16 @@ function tellEnded({ context, set }: State, removed: readonly Pod[]): void {
 }
 
 async function writeStatus(
-  { context, set, history, hash, nowMs }: State,
+  { context, set, owned, history, hash, nowMs }: State,
   places: readonly NodePods[],
   signal: AbortSignal,
 ): Promise<undefined> {
   const wanted = places.filter(({ eligibility }) => eligibility.shouldRun);
-  // During a surge only the oldest pod of a node counts, or `kubectl rollout status` would end before the new ones are ready.
-  const scheduled = wanted.flatMap(({ pods: [first] }) => (first ? [first] : []));
+  // Only the oldest pod of a node counts, even while it terminates. Else `kubectl rollout status` would end before a surge does.
+  const present = owned.filter((pod) => !(isTerminating(pod) && isFinished(pod)));
+  const newestFirst = present.sort((a, b) => (ageOf(a) < ageOf(b) ? 1 : -1));
+  const oldest = new Map(newestFirst.map((pod) => [targetNodeOf(pod), pod]));
+  const scheduled = wanted.flatMap(({ node }) => oldest.get(node) ?? []);
   const ready = scheduled.filter(isReady);
   const available = ready.filter((pod) => availableInMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0);
   const updated = scheduled.filter(({ metadata }) => metadata.labels?.[revisionLabel] === hash);
@@ -173,7 +177,7 @@ async function writeStatus(
     observedGeneration: set.metadata.generation,
     desiredNumberScheduled: wanted.length,
     currentNumberScheduled: scheduled.length,
-    numberMisscheduled: places.filter(({ eligibility, pods: all }) => !eligibility.shouldRun && all.length > 0).length,
+    numberMisscheduled: places.filter(({ eligibility, node }) => !eligibility.shouldRun && oldest.has(node)).length,
     numberReady: ready.length,
     updatedNumberScheduled: updated.length,
     numberAvailable: available.length,

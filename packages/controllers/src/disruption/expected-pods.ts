@@ -49,7 +49,10 @@ async function sizeOf(
     );
     return spec?.replicas ?? 0;
   } catch (error) {
-    if (isNotFound(error)) throw new Error(unsupported, { cause: error });
-    throw error;
+    if (!isNotFound(error)) throw error;
+    const isGone = found.type.subresources.includes('scale');
+    throw new Error(isGone ? `found no controllers: ${kind} "${metadata.name}" is gone` : unsupported, {
+      cause: error,
+    });
   }
 }
