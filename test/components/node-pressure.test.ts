@@ -48,9 +48,15 @@ async function startsToLack(t: Parameters<typeof openKubelet>[0], threshold: str
 const critical = { priority: 2_000_000_000 };
 
 t.test('a node without enough memory ends the pod that uses more than it requested', linux, async (t) => {
-  const greedy = { ...main(sh('exec sleep 3600')), name: 'greedy' };
-  const bench = await startsToLack(t, 'memory.available<99%', [greedy]);
-  const pod = await bench.podUntil('greedy', isEvicted);
+  const greedy = { ...main(sh('sleep 3600 & sleep 3600')), name: 'greedy' };
+  const lent = {
+    ...main(sh('exec sleep 3600')),
+    name: 'lent',
+    resources: { limits: { 'kubernetes.io/batch-memory': '64Mi' } },
+  };
+  const bench = await startsToLack(t, 'memory.available<99%', [greedy, lent]);
+  const [pod, batch] = [await bench.podUntil('greedy', isEvicted), await bench.podUntil('lent', isEvicted)];
+  t.ok(Number(batch.metadata.resourceVersion) < Number(pod.metadata.resourceVersion), 'a batch pod goes first');
   t.match(
     pod.status?.message,
     /^The node was low on resource: memory\. Threshold quantity: \w+, available: \w+\. Container greedy was using \w+, request is 0, has larger consumption of memory\. $/,

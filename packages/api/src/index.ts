@@ -178,7 +178,7 @@ export { encodeProtobuf, encodeWatchFrame, hasProtobuf } from './protobuf/encode
 export { objectJson } from './protobuf/go-json.ts';
 export { fromKubeApiserver, isProtobuf } from './storage/kube-apiserver.ts';
 export { protobufMaxFields } from './protobuf/wire-reader.ts';
-export { qosClassOf } from './pod/qos.ts';
+export { batchResources, isBatchPod, productionPriority, qosClassOf } from './pod/qos.ts';
 export type { QosClass } from './pod/qos.ts';
 export { envFieldPaths, fieldPathSubscript } from './pod/validate-env.ts';
 export {

@@ -1,5 +1,5 @@
 /** The quality-of-service class of a pod: it decides which pods are evicted first when a node runs short. */
-import type { PodSpec, ResourceList } from '../object.ts';
+import type { Pod, PodSpec, ResourceList } from '../object.ts';
 import { compareQuantities, parseQuantity } from '../units/quantity.ts';
 
 export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
@@ -30,4 +30,25 @@ export function qosClassOf({ containers, initContainers = [], resources: ofPod }
       }),
   );
   return guaranteed ? 'Guaranteed' : 'Burstable';
+}
+
+/**
+ * Koordinator's resources for batch pods: what the other pods of a node do not use. The add-on `capacity` offers them. `batch-cpu`
+ * counts millicores, so `500` is half a core.
+ */
+export const batchResources = { cpu: 'kubernetes.io/batch-cpu', memory: 'kubernetes.io/batch-memory' } as const;
+
+/** The start of Koordinator's production band. */
+export const productionPriority = 9000;
+
+export function isBatchResource(name: string): boolean {
+  return name === batchResources.cpu || name === batchResources.memory;
+}
+
+/** True if the pod lives on batch resources alone, and so gives way to all others. A production pod never does. */
+export function isBatchPod({ spec }: Pod): boolean {
+  const requestsThem = spec.containers.some(({ resources }) =>
+    Object.keys(resources?.requests ?? {}).some(isBatchResource),
+  );
+  return requestsThem && qosClassOf(spec) === 'BestEffort' && (spec.priority ?? 0) < productionPriority;
 }

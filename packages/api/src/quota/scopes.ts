@@ -7,9 +7,8 @@ import type {
   ResourceQuota,
   ScopedResourceSelectorRequirement,
 } from '../object.ts';
-import { qosClassOf } from '../pod/qos.ts';
+import { batchResources, qosClassOf } from '../pod/qos.ts';
 import type { Resource } from '../resource.ts';
-import { countsTowards } from './usage.ts';
 
 type Named = Pick<Resource, 'group' | 'plural'>;
 
@@ -93,24 +92,33 @@ function looksElsewhere(affinity: Pod['spec']['affinity']): boolean {
 /** The resources that each container must request or limit once a quota limits them. */
 const mustBeSaid = ['cpu', 'limits.cpu', 'limits.memory', 'memory', 'requests.cpu', 'requests.memory'];
 
+const batchResourceFor = (name: string): string => batchResources[name.endsWith('cpu') ? 'cpu' : 'memory'];
+
 /**
  * The requests and limits that a quota requires and a pod lacks: `must specify cpu for: main; memory for: main`.
- * Undefined if none.
+ * Undefined if none. A batch resource stands in for cpu or memory, but only under a quota that limits it too.
  */
 export function missingForQuota(limited: readonly string[], resource: Named, object: KubeObject): string | undefined {
   if (resource.group !== '' || resource.plural !== 'pods') return undefined;
   const { containers, initContainers = [], resources: ofPod } = (object as Pod).spec;
-  const texts = mustBeSaid
-    .filter((name) => limited.includes(name) && countsTowards(resource, name))
-    .flatMap((name) => {
-      const side = name.startsWith('limits.') ? 'limits' : 'requests';
-      const plain = name.replace(/^(?:limits|requests)\./u, '');
-      if (ofPod?.[side]?.[plain] !== undefined) return [];
-      const silent = [...containers, ...initContainers].filter(
-        ({ resources }) => resources?.[side]?.[plain] === undefined,
-      );
-      const names = silent.map((container) => container.name).toSorted();
-      return names.length === 0 ? [] : [`${name} for: ${names.join(',')}`];
-    });
+  const all = [...containers, ...initContainers];
+  const required = mustBeSaid.filter((name) => limited.includes(name));
+  const uncounted = required
+    .map(batchResourceFor)
+    .find(
+      (name) =>
+        !limited.includes(`requests.${name}`) && all.some(({ resources }) => resources?.requests?.[name] !== undefined),
+    );
+  if (uncounted !== undefined) return `the quota must limit requests.${uncounted} to admit batch pods`;
+  const texts = required.flatMap((name) => {
+    const side = name.startsWith('limits.') ? 'limits' : 'requests';
+    const plain = name.replace(/^(?:limits|requests)\./u, '');
+    if (ofPod?.[side]?.[plain] !== undefined) return [];
+    const silent = all.filter(
+      ({ resources }) => (resources?.[side]?.[plain] ?? resources?.[side]?.[batchResourceFor(name)]) === undefined,
+    );
+    const names = silent.map((container) => container.name).toSorted();
+    return names.length === 0 ? [] : [`${name} for: ${names.join(',')}`];
+  });
   return texts.length === 0 ? undefined : `must specify ${texts.join('; ')}`;
 }

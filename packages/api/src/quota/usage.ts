@@ -4,6 +4,7 @@
  */
 import { type Amounts, amountsOf, combined, larger, resourceListOf } from '../amounts.ts';
 import type { Container, KubeObject, PersistentVolumeClaim, Pod, PodSpec, ResourceList, Service } from '../object.ts';
+import { isBatchResource } from '../pod/qos.ts';
 import { isFinished } from '../pod/lifecycle.ts';
 import { podResources } from '../pod/total-requests.ts';
 import { type Quantity, compareQuantities, parseQuantity } from '../units/quantity.ts';
@@ -45,7 +46,7 @@ export function countsTowards(resource: Named, name: string): boolean {
   switch (plural) {
     case 'pods': {
       const asked = name.startsWith('requests.') ? name.slice('requests.'.length) : '';
-      return ofPods.has(name) || isHugePages(name) || isHugePages(asked) || isExtended(asked);
+      return ofPods.has(name) || isHugePages(name) || isHugePages(asked) || isExtended(asked) || isBatchResource(asked);
     }
     case 'services':
       return name === 'services.loadbalancers' || name === 'services.nodeports';

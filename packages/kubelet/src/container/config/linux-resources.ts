@@ -2,7 +2,9 @@
 import {
   type Container,
   type Pod,
+  type ResourceList,
   type ResourceRequirements,
+  batchResources,
   parseQuantity,
   podResources,
   qosClassOf,
@@ -16,9 +18,12 @@ const cpuPeriod = 100_000;
 /** The kernel's lowest weight. Containers without a CPU request get it. */
 const minShares = 2;
 
+/** Batch resources are limits only: with the lowest weight, a batch container gets the CPU time that others leave. */
 export function linuxResources({ limits = {}, requests = {} }: ResourceRequirements): LinuxContainerResources {
-  const { cpu, memory } = limits;
-  const requested = requests['cpu'] ?? cpu ?? '0';
+  const batchMillis = limits[batchResources.cpu];
+  const cpu = limits['cpu'] ?? (batchMillis && `${quantityUnits(batchMillis)}m`);
+  const memory = memoryIn(limits);
+  const requested = requests['cpu'] ?? limits['cpu'] ?? '0';
   return {
     cpu_shares: Math.max(minShares, Math.floor((quantityMillis(requested) * 1024) / 1000)),
     ...(memory !== undefined && { memory_limit_in_bytes: Number(parseQuantity(memory).nanos / 1_000_000_000n) }),
@@ -32,8 +37,12 @@ export function linuxResources({ limits = {}, requests = {} }: ResourceRequireme
 /** A pod has a memory limit only if each of its containers has one. */
 export function podLinuxResources({ spec }: Pod): LinuxContainerResources {
   const all = [...(spec.initContainers ?? []), ...spec.containers];
-  if (all.some(({ resources }) => quantityUnits(resources?.limits?.['memory'] ?? '0') === 0)) return {};
-  return { memory_limit_in_bytes: quantityUnits(podResources(spec, 'limits')['memory'] ?? '0') };
+  if (all.some(({ resources }) => quantityUnits(memoryIn(resources?.limits) ?? '0') === 0)) return {};
+  return { memory_limit_in_bytes: quantityUnits(memoryIn(podResources(spec, 'limits')) ?? '0') };
+}
+
+function memoryIn(limits: ResourceList = {}): string | undefined {
+  return limits['memory'] ?? limits[batchResources.memory];
 }
 
 const guaranteed = -997;
