@@ -1,22 +1,20 @@
 /** The add-on `compose`. The administrator's client installs its objects; the controller runs as a user of its own. */
 import {
-  clusterRoles,
   customResourceDefinitions,
-  roleBindings,
-  roles,
   validatingAdmissionPolicies,
   validatingAdmissionPolicyBindings,
 } from '@flotilla/api';
 import {
   type ComposeControllerOptions,
   controllerRules,
-  leaseRules,
+  electionName,
   stackServiceDefinition,
+  stackServices,
   startComposeController,
-  userRules,
   writersPolicy,
 } from '@flotilla/compose/controller';
-import { type WantedObject, grant, user } from '../trust/objects.ts';
+import { addonRights } from '../trust/addon-rights.ts';
+import type { WantedObject } from '../trust/objects.ts';
 import { startWithClient } from './api-client.ts';
 import { type Component, adminApi } from './component.ts';
 import { ensure } from './ensure-object.ts';
@@ -44,17 +42,9 @@ export const compose: Component<ComposeOptions> = {
 
 /** The definition comes last: nobody can write a StackService before the policy is there. */
 function installation(name: string): readonly WantedObject[] {
-  const inKubeSystem = { namespace: 'kube-system', name };
-  const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name };
   const binding = { policyName: writersPolicy.metadata.name, validationActions: ['Deny'] };
   return [
-    ...grant(name, user(name), controllerRules),
-    { type: roles, object: { metadata: inKubeSystem, rules: leaseRules } },
-    { type: roleBindings, object: { metadata: inKubeSystem, roleRef, subjects: [user(name)] } },
-    ...Object.entries(userRules).map(([role, rules]) => {
-      const labels = { [`rbac.authorization.k8s.io/aggregate-to-${role}`]: 'true' };
-      return { type: clusterRoles, object: { metadata: { name: `${name}:${role}`, labels }, rules } };
-    }),
+    ...addonRights({ name, electionName, controllerRules, kind: stackServices }),
     { type: validatingAdmissionPolicies, object: { ...writersPolicy } },
     { type: validatingAdmissionPolicyBindings, object: { metadata: writersPolicy.metadata, spec: binding } },
     { type: customResourceDefinitions, object: { ...stackServiceDefinition } },

@@ -30,28 +30,7 @@ export const controllerRules: readonly rbacV1.PolicyRule[] = [
     apiGroups: [name],
     resources: [resource],
   })),
-  { verbs: ['get', 'lease'], nonResourceURLs: ['/flotilla/elections'] },
-  { verbs: ['campaign'], nonResourceURLs: [`/flotilla/elections/${electionName}`] },
 ];
-
-/** The controller's Role in kube-system. */
-export const leaseRules: readonly rbacV1.PolicyRule[] = [
-  { verbs: ['create'], apiGroups: ['coordination.k8s.io'], resources: ['leases'] },
-  {
-    verbs: ['get', 'update'],
-    apiGroups: ['coordination.k8s.io'],
-    resources: ['leases'],
-    resourceNames: [electionName],
-  },
-];
-
-/** The rules that the built-in roles `view` and `edit` gain. */
-export const userRules: Readonly<Record<'view' | 'edit', readonly rbacV1.PolicyRule[]>> = {
-  view: [{ verbs: reads, apiGroups: [group], resources: [plural] }],
-  edit: [
-    { verbs: ['create', 'update', 'patch', 'delete', 'deletecollection'], apiGroups: [group], resources: [plural] },
-  ],
-};
 
 /**
  * A ValidatingAdmissionPolicy: the controller does nothing for a user that the user could not do directly. It covers the status too,
