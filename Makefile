@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long test-times other-nodes tools bench bench-api bench-scheduler bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down build check test test-long test-times other-nodes tools bench bench-api bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -118,6 +118,9 @@ bench-api: build $(NODE24) ## measure the API server beside Kubernetes' own code
 # The workloads of Kubernetes' scheduler_perf, through the API server and the store. ROWS="SchedulingBasic …" chooses some; SCALE=0.02 tries them out.
 bench-scheduler: build $(NODE24) ## run the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic)
 	$(NODE24) bench/dist/scheduler/main.js $(ROWS)
+
+bench-capacity: build ## right-sizing and reclamation on Google's usage trace (TRACE=FILE)
+	node bench/dist/capacity/main.js $(TRACE)
 
 bench-grpc: build ## measure the client on our gRPC engine beside @grpc/grpc-js
 	node bench/dist/main.js grpc-engines

@@ -6,13 +6,15 @@ import { longTimeouts, smallCluster, startCluster } from './support/cluster.ts';
 import { missingTools } from './support/tools.ts';
 import { testAddons } from './workloads/addons.ts';
 import { testAutoscaler } from './workloads/autoscaler.ts';
+import { testCapacity } from './workloads/capacity.ts';
 import { testCronJob, testDaemonSet, testStatefulSet } from './workloads/controllers.ts';
 
-t.test('a cluster whose pods are processes', { skip: missingTools('kubectl', 'etcdctl'), jobs: 5 }, async (t) => {
+t.test('a cluster whose pods are processes', { skip: missingTools('kubectl', 'etcdctl'), jobs: 6 }, async (t) => {
   const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, kubelets: 3 });
   const others = Promise.all([
     t.test('no server resumes a TLS session or renegotiates', (t) => testHandshakes(t, cluster)),
     t.test('the HPA scales up under load', async (t) => testAutoscaler(t, await cluster.createNamespace('autoscaler'))),
+    t.test('the add-on `capacity`', async (t) => testCapacity(t, await cluster.createNamespace('capacity'))),
     t.test('a DaemonSet runs on each node, and is rolled', async (t) =>
       testDaemonSet(t, await cluster.createNamespace('daemon-set')),
     ),

@@ -11,6 +11,7 @@ import { startContainerdCluster } from '../../conformance/kubernetes/pods/contai
 import { type Cluster, startCluster } from '../support/cluster.ts';
 import { kubectlOutput, pollApi } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
+import { testReclamation } from '../workloads/reclamation.ts';
 import { startMirror, testMirror } from '../workloads/mirror.ts';
 import { type Arena, baselineNamespace, podUntil, pushAttackerImage } from './hostile-pods/arena.ts';
 import { exhaustionAttacks } from './hostile-pods/exhaustion.ts';
@@ -82,6 +83,9 @@ await t.test('the default cluster of root, with cgroups', { skip: skip || (!isRo
   const cluster = await startCluster(t, { ...shape, keepsRoot: true });
   await attack(t, { cluster, image, kind: 'root', hasCgroups: true });
   await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
+  await t.test('batch pods give way to production', async (t) =>
+    testReclamation(t, await cluster.createNamespace('reclamation')),
+  );
 });
 
 await t.test('a node on containerd', { skip: fullSizeOnly.skip || skip || withContainerd.skip }, async (t) => {

@@ -178,6 +178,14 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
       }),
     );
 
+  withKube(program.command('top'))
+    .description('show the usage, request and recommendation of each container')
+    .option('-A, --all-namespaces', 'list pods across all namespaces')
+    .action(async (flags: KubeFlags & { allNamespaces?: boolean }) => {
+      const { top } = await import('../commands/top.ts');
+      say(await top(chooseKubeconfig({ ...flags, env }), flags.allNamespaces ? undefined : flags.namespace, signal));
+    });
+
   withKube(program.command('apply'))
     .description('create or update the objects in a manifest')
     .requiredOption('-f, --filename <file>', 'manifest file or directory; - for standard input')

@@ -11,11 +11,29 @@ import * as server from './server.ts';
 export interface Addon extends AddonSwitch {
   /** Its line in `flotilla addons list`. */
   readonly summary: string;
+  /** The name of a CustomResourceDefinition that `flotilla addons enable` waits for. */
+  readonly definition?: string;
   /** Absent if it is part of the API server, which reads the setting at each request. */
   readonly components?: readonly CatalogEntry[];
 }
 
 export const addons: readonly Addon[] = [
+  {
+    name: 'capacity',
+    isOffByDefault: true,
+    summary: 'VerticalPodAutoscalers, and unused resources for batch pods',
+    definition: 'verticalpodautoscalers.autoscaling.k8s.io',
+    components: [
+      entry({
+        kind: 'capacity',
+        restartsOnRenewal: true,
+        group: 'control-plane',
+        load: async () => (await import('../components/capacity.ts')).capacity,
+        identities: () => [server.capacityIdentity],
+        plan: (input) => server.planAddon(input, server.capacityIdentity),
+      }),
+    ],
+  },
   {
     name: 'compose',
     isOffByDefault: true,

@@ -1,6 +1,7 @@
 /** Plans the components of a server: member, API server, scheduler and controller manager. */
 import type { apiServer } from '../components/apiserver.ts';
 import type { brain } from '../components/brain.ts';
+import type { CapacityOptions } from '../components/capacity.ts';
 import type { OptionsOf } from '../components/component.ts';
 import type { ComposeOptions } from '../components/compose.ts';
 import type { controllers } from '../components/controllers.ts';
@@ -239,23 +240,30 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
   return [{ ...serverClient(spec), name, options }];
 }
 
+export const capacityIdentity: Identity = { id: 'capacity', user: 'flotilla:capacity' };
 export const composeIdentity: Identity = { id: 'compose', user: 'flotilla:compose' };
+
+/** The controller of an add-on runs once in a local cluster, and on each server of a cluster of machines. */
+export function planAddon(input: PlanInput, identity: Identity): readonly Planned<CapacityOptions>[] {
+  const { spec, machine } = input;
+  if (!(machine.gateway ?? (machine.host && machine.server))) return [];
+  const options = {
+    kubeconfig: kubeconfigOf(input, identity),
+    userName: identity.user,
+    identity: machine.name,
+    leaseTtlSeconds: spec.timings.electionTtlSeconds,
+  };
+  return [{ options, waitsFor: ['admin', 'apiserver', 'api-load-balancer'] }];
+}
 
 export function planCompose(input: PlanInput): readonly Planned<ComposeOptions>[] {
   const { spec, machine, outputs } = input;
-  if (!(machine.gateway ?? (machine.host && machine.server))) return [];
-  const options: ComposeOptions = {
-    kubeconfig: kubeconfigOf(input, composeIdentity),
-    userName: composeIdentity.user,
-    identity: machine.name,
-    leaseTtlSeconds: spec.timings.electionTtlSeconds,
-    host: machine.gateway && {
-      address: loopback,
-      gateway: spec.runtime?.type === 'sandbox' ? gateway.host : undefined,
-      hasNftables: outputs.namespaces?.hasNftables ?? false,
-    },
+  const host = machine.gateway && {
+    address: loopback,
+    gateway: spec.runtime?.type === 'sandbox' ? gateway.host : undefined,
+    hasNftables: outputs.namespaces?.hasNftables ?? false,
   };
-  return [{ options, waitsFor: ['admin', 'apiserver', 'api-load-balancer'] }];
+  return planAddon(input, composeIdentity).map((planned) => ({ ...planned, options: { ...planned.options, host } }));
 }
 
 export function planJoinObjects(input: PlanInput): readonly Planned<JoinObjectsOptions>[] {

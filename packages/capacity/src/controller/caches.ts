@@ -1,0 +1,49 @@
+/** What the leader knows: its informers, and the latest usage of all pods. */
+import { type KubeObject, type Pod, limitRanges, nodes, podMetrics, pods } from '@flotilla/api';
+import {
+  type ApiClient,
+  type EventRecorder,
+  type InformerOptions,
+  type ResourceType,
+  createInformer,
+  keyOf,
+  withoutManagedFields,
+} from '@flotilla/api-client';
+import type { Clock, Logger } from '@flotilla/base';
+import { type PerResource, amountsIn } from '../resources.ts';
+import { targetOf, targetsOf, verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
+
+export const byNode = 'node';
+export const byTarget = 'target';
+
+/** The key of a pod → the name of a container → its usage. */
+export type Usage = ReadonlyMap<string, ReadonlyMap<string, PerResource>>;
+
+export interface Dependencies {
+  readonly client: ApiClient;
+  readonly caches: ReturnType<typeof createCaches>;
+  readonly recorder: EventRecorder;
+  readonly clock: Clock;
+  usageOf(pod: Pod): ReadonlyMap<string, PerResource> | undefined;
+}
+
+export function createCaches(client: ApiClient, common: { readonly clock: Clock; readonly logger: Logger }) {
+  const informer = <T extends KubeObject>(type: ResourceType<T>, indexers: InformerOptions<T>['indexers'] = {}) =>
+    createInformer(client, type, { ...common, transform: withoutManagedFields, indexers });
+  return {
+    autoscalers: informer(verticalPodAutoscalers, { [byTarget]: (autoscaler) => [targetOf(autoscaler)] }),
+    pods: informer(pods, { [byTarget]: targetsOf, [byNode]: ({ spec }) => (spec.nodeName ? [spec.nodeName] : []) }),
+    nodes: informer(nodes),
+    limitRanges: informer(limitRanges),
+  };
+}
+
+export async function readUsage(
+  client: ApiClient,
+  options: { readonly namespace?: string | undefined; readonly signal?: AbortSignal },
+): Promise<Usage> {
+  const { items } = await client.resource(podMetrics).list(options);
+  return new Map(
+    items.map((pod) => [keyOf(pod), new Map(pod.containers.map(({ name, usage }) => [name, amountsIn(usage)]))]),
+  );
+}

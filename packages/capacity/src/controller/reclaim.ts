@@ -1,0 +1,127 @@
+/** Reconciles one node: publishes its batch resources, and evicts the batch pods whose resources are needed back. */
+import {
+  type Node,
+  type Pod,
+  type ResourceList,
+  batchResources,
+  isBatchPod,
+  isFinished,
+  nodes,
+  podResources,
+  pods,
+  quantityUnits,
+  timestamp,
+} from '@flotilla/api';
+import { type ApiClient, type Reconcile, unlessNotFound } from '@flotilla/api-client';
+import { type NodeState, planNode } from '../reclamation/plan.ts';
+import {
+  type PerResource,
+  type ResourceName,
+  amountsIn,
+  mebibyte,
+  perResource,
+  quantityOf,
+  resourceNames,
+  totalOf,
+} from '../resources.ts';
+import { type Dependencies, byNode } from './caches.ts';
+
+/** A batch pod's own grace period can only be shorter. */
+const graceSeconds = 10;
+/** An offer changes in steps of this share of the node, which bounds the writes. */
+const offerStep = 0.01;
+
+export function reclaimer(dependencies: Dependencies): Reconcile {
+  const { client, caches, clock } = dependencies;
+  const states = new Map<string, NodeState>();
+
+  return async (name, signal) => {
+    const node = caches.nodes.get(name);
+    if (!node) return void states.delete(name);
+    const live = caches.pods.byIndex(byNode, name).filter((pod) => !isFinished(pod));
+    const allocatable = amountsIn(node.status?.allocatable);
+    const ordinary = live
+      .filter((pod) => !isBatchPod(pod))
+      .map((pod) => {
+        const containers = dependencies.usageOf(pod);
+        const request = amountsIn(podResources(pod.spec, 'requests'));
+        return { uid: pod.metadata.uid ?? '', request, usage: containers && totalOf([...containers.values()]) };
+      });
+    const batch = live
+      .filter((pod) => isBatchPod(pod) && (pod.metadata.deletionGracePeriodSeconds ?? Infinity) > graceSeconds)
+      .map((pod) => ({
+        object: pod,
+        request: batchAmountsIn(podResources(pod.spec, 'requests')),
+        priority: pod.spec.priority ?? 0,
+        createdMs: Date.parse(pod.metadata.creationTimestamp ?? ''),
+      }));
+    const { state, offer, victims } = planNode(
+      { allocatable, ordinary, batch, atMs: clock.wallMs() },
+      states.get(name),
+    );
+    states.set(name, state);
+    const steps = perResource((one) => Math.max(1, allocatable[one] * offerStep));
+    // The offer falls first, so that the scheduler does not put a victim's replacement here.
+    await publish(
+      client,
+      node,
+      perResource((one) => Math.floor(offer[one] / steps[one]) * steps[one]),
+      signal,
+    );
+    for (const { pod, resource } of victims) await unlessNotFound(evict(dependencies, pod.object, resource, signal));
+  };
+}
+
+/** Sets the batch resources of all nodes to zero. For when the add-on is disabled. */
+export async function withdrawOffers(client: ApiClient): Promise<void> {
+  const { items } = await client.resource(nodes).list();
+  for (const node of items) await unlessNotFound(publish(client, node, { cpu: 0, memory: 0 }));
+}
+
+export function batchAmountsIn(list: ResourceList | undefined): PerResource {
+  return perResource((name) => quantityUnits(list?.[batchResources[name]] ?? '0'));
+}
+
+async function publish(
+  client: ApiClient,
+  { metadata, status }: Node,
+  offer: PerResource,
+  signal?: AbortSignal,
+): Promise<void> {
+  const whole = { cpu: Math.floor(offer.cpu), memory: Math.floor(offer.memory / mebibyte) * mebibyte };
+  const present = batchAmountsIn(status?.allocatable);
+  if (status?.allocatable?.[batchResources.cpu] && resourceNames.every((name) => present[name] === whole[name])) return;
+  const list = { [batchResources.cpu]: `${whole.cpu}`, [batchResources.memory]: quantityOf('memory', whole.memory) };
+  const patch = {
+    type: 'application/merge-patch+json',
+    body: { status: { capacity: list, allocatable: list } },
+  } as const;
+  await client.resource(nodes).patch(metadata, patch, { subresource: 'status', signal });
+}
+
+/** Like a preemption, this ignores disruption budgets: they would let a batch pod keep what production needs. */
+async function evict(
+  { client, recorder, clock }: Dependencies,
+  pod: Pod,
+  resource: ResourceName,
+  signal: AbortSignal,
+): Promise<void> {
+  const { uid } = pod.metadata;
+  const cause = {
+    reason: 'Reclaimed',
+    message: `Other pods on node ${pod.spec.nodeName} need the ${resource} that this batch pod was lent`,
+  };
+  const condition = {
+    type: 'DisruptionTarget',
+    status: 'True',
+    ...cause,
+    lastTransitionTime: timestamp(clock.wallMs()),
+  };
+  const body = { metadata: { uid }, status: { conditions: [condition] } };
+  await client
+    .resource(pods)
+    .patch(pod.metadata, { type: 'application/strategic-merge-patch+json', body }, { subresource: 'status', signal });
+  const gracePeriodSeconds = Math.min(graceSeconds, pod.spec.terminationGracePeriodSeconds ?? Infinity);
+  await client.resource(pods).delete(pod.metadata, { gracePeriodSeconds, preconditions: { uid } }, { signal });
+  recorder.record(pod, { type: 'Warning', ...cause });
+}

@@ -1,0 +1,135 @@
+/** Reconciles one VerticalPodAutoscaler: stores its next status, and then updates its pods. */
+import {
+  type KubeObject,
+  deployments,
+  pods,
+  replicaSets,
+  replicationControllers,
+  stableJson,
+  statefulSets,
+  timestamp,
+} from '@flotilla/api';
+import {
+  type Reconcile,
+  type ResourceType,
+  evictPod,
+  isConflict,
+  isForbidden,
+  isInvalid,
+  isNotFound,
+  isTooManyRequests,
+  namespaceIndex,
+  readScale,
+} from '@flotilla/api-client';
+import { messageOf } from '@flotilla/base';
+import { type PerResource, minuteMs } from '../resources.ts';
+import { type VerticalPodAutoscaler, targetOf, verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
+import { nextStatus } from '../right-sizing/recommender.ts';
+import { type Update, isDisruptive, reasonToWait, updateOf } from '../right-sizing/updates.ts';
+import { type Dependencies, byTarget } from './caches.ts';
+
+export const scaledKinds: readonly ResourceType[] = [deployments, statefulSets, replicaSets, replicationControllers];
+/** Long enough for the caches to show the last disruption. */
+const disruptionIntervalMs = minuteMs;
+
+export function rightSizer(dependencies: Dependencies, largestNode: () => PerResource): Reconcile {
+  const { client, caches, recorder, clock } = dependencies;
+  const resource = client.resource(verticalPodAutoscalers);
+
+  return async (key, signal) => {
+    let autoscaler = caches.autoscalers.get(key);
+    if (!autoscaler) return;
+    const nowMs = clock.wallMs();
+    const own = caches.pods.byIndex(byTarget, targetOf(autoscaler));
+    const rival = rivalOf(autoscaler, caches.autoscalers.byIndex(byTarget, targetOf(autoscaler)));
+    if ((autoscaler.spec.recommenders?.[0]?.name ?? 'default') === 'default') {
+      const status = nextStatus({
+        autoscaler,
+        pods: own,
+        rival,
+        limitRanges: caches.limitRanges.byIndex(namespaceIndex, autoscaler.metadata.namespace ?? ''),
+        largestNode: largestNode(),
+        nowMs,
+        usageOf: (pod, container) => dependencies.usageOf(pod)?.get(container),
+      });
+      if (stableJson(status) !== stableJson(autoscaler.status ?? {}))
+        autoscaler = await resource.updateStatus({ ...autoscaler, status }, { signal });
+    }
+    if (rival !== undefined) return;
+
+    const current = autoscaler;
+    const updates = own.flatMap((pod) => updateOf(current, pod, nowMs) ?? []);
+    const apply = (update: Update) => applyUpdate(dependencies, { autoscaler: current, update, signal });
+    for (const update of updates.filter((one) => !isDisruptive(one))) await apply(update);
+
+    const disruptive = updates.find(isDisruptive);
+    if (!disruptive || nowMs - Date.parse(current.status?.lastDisruptionTime ?? '') < disruptionIntervalMs) return;
+    const reason = reasonToWait(current, own, await replicasOf(dependencies, current, signal));
+    if (reason !== undefined) {
+      const message = `Pods must be restarted to be resized, but ${reason}`;
+      return recorder.record(current, { type: 'Warning', reason: 'UpdateDeferred', message });
+    }
+    // This write fails if the cache is behind, so two disruptions never follow from the same view.
+    await resource.updateStatus(
+      { ...current, status: { ...current.status, lastDisruptionTime: timestamp(nowMs) } },
+      { signal },
+    );
+    await apply(disruptive);
+  };
+}
+
+/** Of the autoscalers that update the same target, the oldest one does. */
+function rivalOf(autoscaler: VerticalPodAutoscaler, all: readonly VerticalPodAutoscaler[]): string | undefined {
+  const updates = ({ spec }: VerticalPodAutoscaler): boolean => spec.updatePolicy?.updateMode !== 'Off';
+  const rank = ({ metadata }: KubeObject): string => `${metadata.creationTimestamp} ${metadata.name}`;
+  const older = all.find((other) => updates(other) && rank(other) < rank(autoscaler));
+  return updates(autoscaler) ? older?.metadata.name : undefined;
+}
+
+/** 0 for a target without a replica count. */
+async function replicasOf(
+  { client }: Dependencies,
+  { metadata, spec }: VerticalPodAutoscaler,
+  signal: AbortSignal,
+): Promise<number> {
+  const { apiVersion, kind, name } = spec.targetRef;
+  const isBuiltIn = ['apps/v1', 'v1', undefined].includes(apiVersion);
+  const type = scaledKinds.find((one) => isBuiltIn && one.kind === kind);
+  return (
+    (type && (await readScale(client, type, { namespace: metadata.namespace, name }, { signal })).spec?.replicas) ?? 0
+  );
+}
+
+/** A rejection by a quota, a LimitRange or a disruption budget becomes an event. The next round tries again. */
+async function applyUpdate(
+  { client, recorder }: Dependencies,
+  { autoscaler, update, signal }: { autoscaler: VerticalPodAutoscaler; update: Update; signal: AbortSignal },
+): Promise<void> {
+  const { pod, containers, method } = update;
+  const { namespace, name, uid } = pod.metadata;
+  const resized = { ...pod, spec: { ...pod.spec, containers } };
+  const resize = (dryRun: boolean) =>
+    client.resource(pods).subresource('resize').update({ namespace, name }, resized, { dryRun, signal });
+  const evict = (dryRun: boolean) =>
+    evictPod(client, { namespace, name }, { deleteOptions: { preconditions: { uid } }, dryRun, signal });
+  try {
+    // A pod is not evicted for a size that its replacement would be denied. A change of the QoS class is invalid only in place.
+    if (method === 'evict')
+      await resize(true).catch((error: unknown) => {
+        if (!isInvalid(error)) throw error;
+      });
+    if (method !== 'resize') await evict(method === 'restart');
+    if (method !== 'evict') await resize(false);
+  } catch (error) {
+    if (isConflict(error) || isNotFound(error)) return;
+    if (!isForbidden(error) && !isInvalid(error) && !isTooManyRequests(error)) throw error;
+    return recorder.record(autoscaler, {
+      type: 'Warning',
+      reason: 'UpdateFailed',
+      message: `Failed to update pod ${name}: ${messageOf(error)}`,
+    });
+  }
+  const [reason, done] = method === 'evict' ? ['EvictedByVPA', 'evicted'] : ['InPlaceResizedByVPA', 'resized in place'];
+  const message = `Pod was ${done} to apply the recommendation of ${autoscaler.metadata.name}`;
+  recorder.record(pod, { type: 'Normal', reason, message });
+}

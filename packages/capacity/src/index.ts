@@ -1,0 +1,18 @@
+/** The add-on `capacity`: right-sizing (VerticalPodAutoscaler) and resource reclamation (batch resources). */
+export { readUsage } from './controller/caches.ts';
+export { type CapacityControllerOptions, startCapacityController } from './controller/controller.ts';
+export { batchAmountsIn, withdrawOffers } from './controller/reclaim.ts';
+export { controllerRules, electionName } from './controller/rights.ts';
+export { batchBinding, batchPolicy } from './reclamation/admission.ts';
+export { type BatchPod, type NodeState, planNode } from './reclamation/plan.ts';
+export { type PerResource, type ResourceName, amountIn, perResource, resourceNames, totalOf } from './resources.ts';
+export { sizingBinding, sizingPolicy } from './right-sizing/admission.ts';
+export {
+  type VerticalPodAutoscaler,
+  recommendationOf,
+  targetOf,
+  targetsOf,
+  verticalPodAutoscalers,
+} from './right-sizing/autoscaler.ts';
+export { autoscalerDefinition } from './right-sizing/definition.ts';
+export { type UsageHistory, estimate, withSample } from './right-sizing/estimator.ts';

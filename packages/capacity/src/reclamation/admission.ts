@@ -1,0 +1,40 @@
+/**
+ * A ValidatingAdmissionPolicy for pods with batch resources. It keeps them in the QoS class BestEffort, which the kernel throttles
+ * and kills first, and within what they were lent.
+ */
+import { batchResources, productionPriority } from '@flotilla/api';
+
+const names = `['${batchResources.cpu}', '${batchResources.memory}']`;
+const containers = '(object.spec.containers + object.spec.?initContainers.orValue([]))';
+// The API server copies a limit to a missing request, so the requests have all names.
+const requestsAnyOf = (list: string): string =>
+  `${containers}.exists(c, ${list}.exists(name, c.?resources.?requests[?name].hasValue()))`;
+const metadata = { name: 'batch-pods.flotilla.dev' };
+
+export const batchPolicy = {
+  metadata,
+  spec: {
+    failurePolicy: 'Fail',
+    matchConstraints: {
+      resourceRules: [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['pods'] }],
+    },
+    matchConditions: [{ name: 'is-batch', expression: requestsAnyOf(names) }],
+    validations: [
+      {
+        expression: `${containers}.all(c, ${names}.all(name, c.?resources.?limits[?name].hasValue()
+          && sign(quantity(c.resources.limits[name])) > 0 && quantity(c.resources.limits[name]) == quantity(c.resources.requests[name])))`,
+        message: `each container of a batch pod needs positive limits of ${batchResources.cpu} and ${batchResources.memory}, and no other requests of them`,
+      },
+      {
+        expression: `!has(object.spec.resources) && !${requestsAnyOf("['cpu', 'memory']")}`,
+        message: "a batch pod must not have requests or limits of cpu or memory, not even from a LimitRange's defaults",
+      },
+      {
+        expression: `object.spec.?priority.orValue(0) < ${productionPriority}`,
+        message: `batch resources can be taken back at any time, so a production pod (priority ${productionPriority} or more) must request cpu and memory`,
+      },
+    ],
+  },
+};
+
+export const batchBinding = { metadata, spec: { policyName: metadata.name, validationActions: ['Deny'] } };

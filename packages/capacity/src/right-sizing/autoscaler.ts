@@ -1,0 +1,97 @@
+/** The VerticalPodAutoscaler of `autoscaling.k8s.io/v1`, with the fields that are honored, and the pods that one controls. */
+import { type KubeObject, type Pod, type ResourceList, controllerOf, isBatchPod } from '@flotilla/api';
+import type { ResourceType } from '@flotilla/api-client';
+import type { ResourceName } from '../resources.ts';
+import type { UsageHistory } from './estimator.ts';
+
+export const updateModes = ['Off', 'Initial', 'Recreate', 'InPlaceOrRecreate', 'InPlace', 'Auto'] as const;
+
+export interface VerticalPodAutoscaler extends KubeObject {
+  readonly spec: {
+    readonly targetRef: { readonly apiVersion?: string; readonly kind: string; readonly name: string };
+    readonly updatePolicy?: { readonly updateMode?: (typeof updateModes)[number]; readonly minReplicas?: number };
+    readonly resourcePolicy?: { readonly containerPolicies?: readonly ContainerPolicy[] };
+    readonly recommenders?: readonly { readonly name: string }[];
+  };
+  readonly status?: AutoscalerStatus;
+}
+
+export interface ContainerPolicy {
+  /** `*` stands for the containers without a policy of their own. */
+  readonly containerName: string;
+  readonly mode?: 'Auto' | 'Off';
+  readonly minAllowed?: ResourceList;
+  readonly maxAllowed?: ResourceList;
+  readonly controlledResources?: readonly ResourceName[];
+  readonly controlledValues?: 'RequestsAndLimits' | 'RequestsOnly';
+}
+
+export interface AutoscalerStatus {
+  readonly observedGeneration?: number | undefined;
+  readonly recommendation?: { readonly containerRecommendations?: readonly Recommendation[] } | undefined;
+  readonly conditions?: readonly Condition[];
+  /** Not upstream: all that the recommender remembers, in place of a VerticalPodAutoscalerCheckpoint. */
+  readonly history?: readonly ContainerHistory[] | undefined;
+  /** Not upstream: when a pod was last due to be evicted or restarted. */
+  readonly lastDisruptionTime?: string | undefined;
+}
+
+export interface Recommendation {
+  readonly containerName: string;
+  readonly target: ResourceList;
+  readonly lowerBound?: ResourceList;
+  readonly upperBound?: ResourceList;
+  readonly uncappedTarget?: ResourceList;
+}
+
+export interface Condition {
+  readonly type: string;
+  readonly status: 'True' | 'False';
+  readonly message?: string | undefined;
+  readonly lastTransitionTime?: string | undefined;
+}
+
+export interface ContainerHistory {
+  readonly containerName: string;
+  readonly usage: UsageHistory;
+  /** The time of the last OOM kill that has been counted. */
+  readonly oomKilledAtMs?: number | undefined;
+}
+
+export const verticalPodAutoscalers: ResourceType<VerticalPodAutoscaler> & { readonly apiVersion: string } = {
+  apiVersion: 'autoscaling.k8s.io/v1',
+  group: 'autoscaling.k8s.io',
+  version: 'v1',
+  kind: 'VerticalPodAutoscaler',
+  plural: 'verticalpodautoscalers',
+  namespaced: true,
+};
+
+export function policyOf({ spec }: VerticalPodAutoscaler, containerName: string): ContainerPolicy {
+  const named = (name: string) => spec.resourcePolicy?.containerPolicies?.find((one) => one.containerName === name);
+  return named(containerName) ?? named('*') ?? { containerName };
+}
+
+export function recommendationOf({ status }: VerticalPodAutoscaler, name: string): Recommendation | undefined {
+  return status?.recommendation?.containerRecommendations?.find(({ containerName }) => containerName === name);
+}
+
+export function targetOf({ metadata, spec: { targetRef } }: VerticalPodAutoscaler): string {
+  return `${metadata.namespace}/${targetRef.kind}/${targetRef.name}`;
+}
+
+/**
+ * The targets that a pod belongs to: its controller, and the Deployment or CronJob that this is named after. `admission.ts` has the
+ * same rule in CEL.
+ */
+export function targetsOf(pod: Pod): readonly string[] {
+  const owner = controllerOf(pod);
+  if (!owner || pod.spec.resources || isBatchPod(pod)) return [];
+  const { namespace, labels } = pod.metadata;
+  const [, parent, suffix = ''] = /^(.+)-([^-]+)$/.exec(owner.name) ?? [];
+  return [
+    `${owner.kind}/${owner.name}`,
+    ...(owner.kind === 'ReplicaSet' && suffix === labels?.['pod-template-hash'] ? [`Deployment/${parent}`] : []),
+    ...(owner.kind === 'Job' && /^\d{8,}$/.test(suffix) ? [`CronJob/${parent}`] : []),
+  ].map((target) => `${namespace}/${target}`);
+}

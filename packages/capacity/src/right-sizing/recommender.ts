@@ -1,0 +1,171 @@
+/** The next status of a VerticalPodAutoscaler. Its history is all the state there is, so a new leader carries on where the last one stopped. */
+import { type Container, type ContainerStatus, type LimitRange, type Pod, timestamp } from '@flotilla/api';
+import {
+  type PerResource,
+  type ResourceName,
+  amountIn,
+  mebibyte,
+  minuteMs,
+  perResource,
+  quantityOf,
+  resourceNames,
+} from '../resources.ts';
+import {
+  type AutoscalerStatus,
+  type Condition,
+  type ContainerHistory,
+  type Recommendation,
+  type VerticalPodAutoscaler,
+  policyOf,
+} from './autoscaler.ts';
+import { maxContainers } from './definition.ts';
+import { type Estimate, estimate, hasLowConfidence, withOomKill, withSample } from './estimator.ts';
+
+export interface Observation {
+  readonly autoscaler: VerticalPodAutoscaler;
+  /** The pods of its target, including finished ones. */
+  readonly pods: readonly Pod[];
+  /** The name of an older autoscaler that updates the same pods. */
+  readonly rival: string | undefined;
+  readonly limitRanges: readonly LimitRange[];
+  /** The largest allocatable amounts of any node. */
+  readonly largestNode: PerResource;
+  readonly nowMs: number;
+  usageOf(pod: Pod, containerName: string): PerResource | undefined;
+}
+
+const sampleIntervalMs = minuteMs;
+const steps: PerResource = { cpu: 1, memory: mebibyte };
+
+export function nextStatus(observation: Observation): AutoscalerStatus {
+  const { autoscaler, pods, rival } = observation;
+  const { status, metadata } = autoscaler;
+  const names = new Set(pods.flatMap(({ spec }) => spec.containers.map(({ name }) => name)));
+  // A workload that is scaled to zero keeps its history.
+  const history =
+    pods.length === 0
+      ? (status?.history ?? [])
+      : [...names]
+          .toSorted()
+          .slice(0, maxContainers)
+          .flatMap((name) => nextHistory(observation, name) ?? []);
+  const recommendations = rival === undefined ? history.flatMap((one) => recommend(observation, one) ?? []) : [];
+  return {
+    ...status,
+    observedGeneration: metadata.generation,
+    history,
+    recommendation: recommendations.length > 0 ? { containerRecommendations: recommendations } : undefined,
+    conditions: conditionsOf(observation, { names, history, isProvided: recommendations.length > 0 }).map((next) => {
+      const last = status?.conditions?.find((one) => one.type === next.type && one.status === next.status);
+      return { ...next, lastTransitionTime: last?.lastTransitionTime ?? timestamp(observation.nowMs) };
+    }),
+  };
+}
+
+/** The time of the container's latest exit, if that was an OOM kill. */
+export function oomKilledAtMs({ state, lastState }: ContainerStatus): number | undefined {
+  const exit = state?.terminated ?? lastState?.terminated;
+  return exit?.reason === 'OOMKilled' && exit.finishedAt ? Date.parse(exit.finishedAt) : undefined;
+}
+
+function nextHistory(observation: Observation, containerName: string): ContainerHistory | undefined {
+  const { autoscaler, pods, nowMs } = observation;
+  const known = autoscaler.status?.history?.find((one) => one.containerName === containerName);
+  let { usage, oomKilledAtMs: lastKillMs } = known ?? {};
+  // All replicas get the same size, so the busiest one counts.
+  const samples = pods.flatMap((pod) => observation.usageOf(pod, containerName) ?? []);
+  if (samples.length > 0 && Math.abs(nowMs - (usage?.sampledAtMs ?? -Infinity)) >= sampleIntervalMs) {
+    usage = withSample(
+      usage,
+      perResource((name) => Math.max(...samples.map((sample) => sample[name]))),
+      nowMs,
+    );
+  }
+  for (const { spec, status } of pods) {
+    const container = status?.containerStatuses?.find(({ name }) => name === containerName);
+    const killMs = container && oomKilledAtMs(container);
+    // A time from a node whose clock is far ahead would hide all later kills.
+    if (!killMs || killMs <= (known?.oomKilledAtMs ?? 0) || killMs > nowMs + minuteMs) continue;
+    const { requests } =
+      container.resources ?? spec.containers.find(({ name }) => name === containerName)?.resources ?? {};
+    usage = withOomKill(usage, amountIn(requests, 'memory') ?? 0, nowMs);
+    lastKillMs = Math.max(killMs, lastKillMs ?? 0);
+  }
+  return usage && { containerName, usage, oomKilledAtMs: lastKillMs };
+}
+
+function recommend(observation: Observation, { containerName, usage }: ContainerHistory): Recommendation | undefined {
+  const { mode, controlledResources = resourceNames } = policyOf(observation.autoscaler, containerName);
+  if (mode === 'Off' || controlledResources.length === 0) return undefined;
+  const estimates = estimate(usage);
+  const ranges = perResource((name) => allowedRange(observation, containerName, name));
+  const listOf = (key: keyof Estimate, allowed?: typeof ranges) =>
+    Object.fromEntries(
+      controlledResources.map((name) => {
+        const { min = 0, max = Infinity } = allowed?.[name] ?? {};
+        const rounded = Math.ceil(estimates[name][key] / steps[name]) * steps[name];
+        return [name, quantityOf(name, Math.min(max, Math.max(min, rounded)))];
+      }),
+    );
+  return {
+    containerName,
+    target: listOf('target', ranges),
+    lowerBound: listOf('lowerBound', ranges),
+    upperBound: listOf('upperBound', ranges),
+    uncappedTarget: listOf('target'),
+  };
+}
+
+/** The requests that the container's policy and the LimitRanges allow, and that some node can hold. */
+function allowedRange(observation: Observation, containerName: string, name: ResourceName) {
+  const { autoscaler, pods, limitRanges, largestNode } = observation;
+  const { minAllowed, maxAllowed, controlledValues } = policyOf(autoscaler, containerName);
+  const ranges = limitRanges.flatMap(({ spec }) => spec.limits.filter(({ type }) => type === 'Container'));
+  const ratioOf = ({ resources }: Container): number =>
+    (amountIn(resources?.limits, name) ?? 0) / (amountIn(resources?.requests, name) || Infinity);
+  // A LimitRange's maximum binds the limit, which grows with the request.
+  const scaled = controlledValues === 'RequestsOnly' || ranges.length === 0 ? [] : pods;
+  const ratio = Math.max(
+    1,
+    ...scaled.flatMap(({ spec }) => spec.containers.filter((one) => one.name === containerName).map(ratioOf)),
+  );
+  return {
+    min: Math.max(amountIn(minAllowed, name) ?? 0, ...ranges.map(({ min }) => amountIn(min, name) ?? 0)),
+    max: Math.min(
+      largestNode[name] || Number.MAX_SAFE_INTEGER,
+      amountIn(maxAllowed, name) || Infinity,
+      ...ranges.map(({ max }) => (amountIn(max, name) ?? Infinity) / ratio),
+    ),
+  };
+}
+
+function conditionsOf(
+  { autoscaler: { spec }, pods, rival }: Observation,
+  {
+    names,
+    history,
+    isProvided,
+  }: { names: ReadonlySet<string>; history: readonly ContainerHistory[]; isProvided: boolean },
+): readonly Condition[] {
+  const { kind, name } = spec.targetRef;
+  const stray = spec.resourcePolicy?.containerPolicies?.find(
+    ({ containerName }) => pods.length > 0 && containerName !== '*' && !names.has(containerName),
+  );
+  const problems = {
+    NoPodsMatched:
+      pods.length === 0 &&
+      `${kind} ${name} controls no pods. Batch pods and pods with pod-level resources do not count`,
+    LowConfidence: history.some(({ usage }) => hasLowConfidence(usage)) && 'Less than a day of usage has been observed',
+    ConfigUnsupported:
+      rival === undefined
+        ? stray && `The pods have no container "${stray.containerName}". Init containers and sidecars are not sized`
+        : `VerticalPodAutoscaler ${rival} already updates ${kind} ${name}`,
+  };
+  const waiting = history.length === 0 ? 'metrics.k8s.io has reported no usage yet' : undefined;
+  return [
+    { type: 'RecommendationProvided', status: isProvided ? 'True' : 'False', message: waiting },
+    ...Object.entries(problems).flatMap(([type, message]): Condition[] =>
+      message ? [{ type, status: 'True', message }] : [],
+    ),
+  ];
+}

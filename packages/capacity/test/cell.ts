@@ -1,0 +1,120 @@
+/** The controller on the in-memory API server, with one node. The test plays kubelet, metrics API and disruption budget. */
+import {
+  type Container,
+  type CustomResourceDefinition,
+  type Pod,
+  type PodSpec,
+  type PodStatus,
+  type ResourceList,
+  customKinds,
+  customResourceDefinitions,
+  definitionSource,
+  events,
+  nodes,
+  pods,
+  tooManyRequests,
+} from '@flotilla/api';
+import { type Transport, clientOver, createMemoryServer } from '@flotilla/api-client';
+import { createManualClock } from '@flotilla/base';
+import {
+  type VerticalPodAutoscaler,
+  autoscalerDefinition,
+  startCapacityController,
+  verticalPodAutoscalers,
+} from '@flotilla/capacity';
+import type { Test } from 'tap';
+
+const namespace = 'default';
+
+async function autoscalerKinds() {
+  const definitions = createMemoryServer().client().resource(customResourceDefinitions);
+  const created = await definitions.create(autoscalerDefinition as unknown as CustomResourceDefinition);
+  const definition = { ...created, status: { conditions: [], storedVersions: [], acceptedNames: created.spec.names } };
+  return customKinds(definitionSource(definition, () => definition));
+}
+const kinds = await autoscalerKinds();
+
+export async function startCell(t: Test) {
+  const clock = createManualClock();
+  await clock.advance(1e12);
+  const server = createMemoryServer({ clock, keepsManagers: false, customKinds: kinds });
+  const client = server.client();
+  const [podClient, autoscalers] = [client.resource(pods), client.resource(verticalPodAutoscalers)];
+  const usage = new Map<string, ResourceList>();
+  const budget = { isExhausted: false };
+  const real = client.transport;
+  const transport: Transport = {
+    ...real,
+    async list(ref, options) {
+      if (ref.group !== 'metrics.k8s.io') return real.list(ref, options);
+      const items = [...usage].map(([name, used]) => ({
+        apiVersion: 'metrics.k8s.io/v1beta1',
+        kind: 'PodMetrics',
+        metadata: { namespace, name },
+        containers: [{ name: 'main', usage: used }],
+      }));
+      return { resourceVersion: '', continue: '', items };
+    },
+    async create(ref, object, options) {
+      if (ref.subresource === 'eviction' && budget.isExhausted) throw tooManyRequests('disruption budget', 0);
+      return options.dryRun ? {} : real.create(ref, object, options);
+    },
+    update: async (ref, object, options) => (options.dryRun ? object : real.update(ref, object, options)),
+  };
+  const status = { allocatable: { cpu: '10', memory: '100Gi' } };
+  await client.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'node' }, spec: {}, status });
+  const start = () =>
+    startCapacityController({
+      client: clientOver(transport, { fieldManager: 'test', fence: undefined }),
+      identity: 'test',
+      leaseTtlSeconds: 1_000_000,
+      clock,
+    });
+  let controller = start();
+  t.teardown(() => controller.close());
+
+  const pod = (name: string) => podClient.get({ namespace, name });
+  const setStatus = async (name: string, more: PodStatus) => {
+    const old = await pod(name);
+    await podClient.updateStatus({ ...old, status: { ...old.status, ...more } });
+    await clock.advance(0);
+  };
+  return {
+    client,
+    clock,
+    usage,
+    budget,
+    pod,
+    setStatus,
+    minutes: (count: number) => clock.advance(count * 60_000),
+    /** A ready pod of the DaemonSet `web`. */
+    async addPod(name: string, container: Partial<Container>, spec: Partial<PodSpec> = {}): Promise<void> {
+      const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'DaemonSet', name: 'web', uid: 'web', controller: true }];
+      const containers = [{ name: 'main', image: 'none', ...container }];
+      const metadata = { namespace, name, ownerReferences };
+      await podClient.create({
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata,
+        spec: { nodeName: 'node', containers, ...spec },
+      } as Pod);
+      await setStatus(name, { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] });
+    },
+    removePod: (name: string) => podClient.delete({ namespace, name }, { gracePeriodSeconds: 0 }),
+    resourcesOf: async (name: string) => (await pod(name)).spec.containers[0]?.resources,
+    terminating: async () =>
+      (await podClient.list()).items.flatMap(({ metadata }) => (metadata.deletionTimestamp ? [metadata.name] : [])),
+    async addAutoscaler(spec: Partial<VerticalPodAutoscaler['spec']> = {}, name = 'web'): Promise<void> {
+      const { apiVersion, kind } = verticalPodAutoscalers;
+      const targetRef = { kind: 'DaemonSet', name: 'web' };
+      await autoscalers.create({ apiVersion, kind, metadata: { namespace, name }, spec: { targetRef, ...spec } });
+    },
+    autoscaler: (name = 'web') => autoscalers.get({ namespace, name }),
+    offer: async () => (await client.resource(nodes).get({ name: 'node' })).status?.allocatable,
+    events: async () => (await client.resource(events).list()).items.map(({ message }) => message).join('\n'),
+    async restartController(): Promise<void> {
+      await controller.close();
+      controller = start();
+    },
+  };
+}

@@ -1,0 +1,73 @@
+/** The add-on `capacity`. The administrator's client installs its objects; the controller runs as a user of its own. */
+import {
+  addonSettings,
+  configMaps,
+  customResourceDefinitions,
+  isAddonEnabled,
+  mutatingAdmissionPolicies,
+  mutatingAdmissionPolicyBindings,
+  validatingAdmissionPolicies,
+  validatingAdmissionPolicyBindings,
+} from '@flotilla/api';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { messageOf, timeoutSignal } from '@flotilla/base';
+import * as addon from '@flotilla/capacity';
+import { addonRights } from '../trust/addon-rights.ts';
+import type { WantedObject } from '../trust/objects.ts';
+import { startWithClient } from './api-client.ts';
+import { type Component, adminApi } from './component.ts';
+import { ensure } from './ensure-object.ts';
+
+export interface CapacityOptions extends Pick<addon.CapacityControllerOptions, 'identity' | 'leaseTtlSeconds'> {
+  readonly kubeconfig: string;
+  /** The user of that kubeconfig. */
+  readonly userName: string;
+}
+
+/** A cluster that shuts down may have no API server left to ask. */
+const settingsTimeoutMs = 2_000;
+
+export const capacity: Component<CapacityOptions> = {
+  async start({ kubeconfig, userName, ...options }, context) {
+    const [admin, logger] = [adminApi(context), context.logger()];
+    for (const wanted of installation(userName)) await ensure(admin, wanted);
+    const clientOptions = {
+      kubeconfig,
+      transport: 'grpc',
+      fieldManager: 'capacity-controller',
+      campaigns: true,
+    } as const;
+    const running = await startWithClient(clientOptions, (client) =>
+      Promise.resolve(addon.startCapacityController({ ...options, client, clock: context.clock, logger })),
+    );
+    return {
+      ...running,
+      async close() {
+        await running.close();
+        await withdrawIfDisabled(admin).catch((error: unknown) => {
+          logger.warn('failed to check whether batch resources must be withdrawn', { reason: messageOf(error) });
+        });
+      },
+    };
+  },
+};
+
+/** Without the controller, nobody would take lent resources back. */
+async function withdrawIfDisabled(admin: ApiClient): Promise<void> {
+  const signal = timeoutSignal(settingsTimeoutMs);
+  const settings = await unlessNotFound(admin.resource(configMaps).get(addonSettings, { signal }));
+  if (!isAddonEnabled({ name: 'capacity', isOffByDefault: true }, settings)) await addon.withdrawOffers(admin);
+}
+
+/** The definition comes last, so whoever waits for it has the policies too. */
+function installation(name: string): readonly WantedObject[] {
+  const { electionName, controllerRules, verticalPodAutoscalers: kind } = addon;
+  return [
+    ...addonRights({ name, electionName, controllerRules, kind }),
+    { type: validatingAdmissionPolicies, object: addon.batchPolicy },
+    { type: validatingAdmissionPolicyBindings, object: addon.batchBinding },
+    { type: mutatingAdmissionPolicies, object: addon.sizingPolicy },
+    { type: mutatingAdmissionPolicyBindings, object: addon.sizingBinding },
+    { type: customResourceDefinitions, object: addon.autoscalerDefinition },
+  ];
+}
