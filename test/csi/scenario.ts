@@ -34,6 +34,9 @@ export const recordedTranscript = (): Transcript => JSON.parse(readFileSync(tran
 
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
+/** The real kubelet may use a driver before it has confirmed the registration. */
+const rankOf = ({ method }: Call): number => Number(method.endsWith('Volume'));
+
 /** Leaves the drivers running, and no volume mounted. */
 export async function runScenario(t: Test, node: CsiNode): Promise<Transcript> {
   const { api, name: namespace } = node;
@@ -60,7 +63,7 @@ export async function runScenario(t: Test, node: CsiNode): Promise<Transcript> {
     // The calls to different drivers have no order.
     const own = calls()
       .slice(seen)
-      .sort((a, b) => a.driver.localeCompare(b.driver));
+      .sort((a, b) => a.driver.localeCompare(b.driver) || rankOf(a) - rankOf(b));
     for (const { request } of own.filter(({ method }) => method === 'NodeUnpublishVolume')) {
       await until(
         'the kubelet has the answer',
