@@ -103,6 +103,8 @@ void t.test('schemas carry what patches are computed from, and nothing that clie
   t.match(definitions['io.k8s.api.core.v1.Container'], { required: ['name'] });
   t.match(definitions['io.k8s.apimachinery.pkg.util.intstr.IntOrString'], { type: 'string', format: 'int-or-string' });
   t.match(definitions['io.k8s.apimachinery.pkg.api.resource.Quantity'], { type: 'string' });
+  const schema = definitions['io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps'];
+  t.strictSame(schema?.properties?.['enum']?.items, {}, 'the values of an enum have any type');
   // Two have a property of that name.
   const {
     'io.k8s.api.core.v1.LimitRangeItem': _,

@@ -34,8 +34,16 @@ function schemaOf(schema: Schema): OpenApiV2Schema {
   }
 }
 
-function propertyOf(field: DescribedModel['fields'][string]): OpenApiV2Schema {
-  return { ...descriptionOf(field), ...schemaOf(field.schema), ...fieldExtensions(field.merging) };
+/** The raw values in the schema of a CustomResourceDefinition, such as `default` and `enum`, may have any type. */
+function untypedOf(schema: Schema): OpenApiV2Schema {
+  if (schema.type === 'raw') return {};
+  if (schema.type === 'list') return { type: 'array', items: untypedOf(schema.items) };
+  return schema.type === 'map' ? { type: 'object', additionalProperties: untypedOf(schema.values) } : schemaOf(schema);
+}
+
+function propertyOf(field: DescribedModel['fields'][string], { name }: PublishedModel['model']): OpenApiV2Schema {
+  const schema = name.endsWith('.JSONSchemaProps') ? untypedOf(field.schema) : schemaOf(field.schema);
+  return { ...descriptionOf(field), ...schema, ...fieldExtensions(field.merging) };
 }
 
 export function definitionOf({ model, gvks, own }: PublishedModel): OpenApiV2Schema {
@@ -46,7 +54,7 @@ export function definitionOf({ model, gvks, own }: PublishedModel): OpenApiV2Sch
     ...descriptionOf(model),
     type: 'object',
     ...(required.length > 0 && { required }),
-    properties: Object.fromEntries(entries.map(([name, field]) => [name, propertyOf(field)])),
+    properties: Object.fromEntries(entries.map(([name, field]) => [name, propertyOf(field, model)])),
     ...modelExtensions(model, gvks),
   };
 }
