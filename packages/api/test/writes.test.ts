@@ -155,6 +155,14 @@ const rows: readonly Row[] = [
     { verb: 'merge', body: { data: { a: [97] } } },
     ['data.a', 'YQ=='],
   ],
+  [
+    'a Service may lose a port together with its type',
+    objectOf('v1 Service', {
+      spec: { type: 'NodePort', ports: [1, 2].map((port) => ({ name: `p${port}`, port, nodePort: 30_000 + port })) },
+    }),
+    { verb: 'strategic', body: { spec: { type: 'ClusterIP', ports: [{ port: 2, $patch: 'delete' }] } } },
+    ['spec.ports.0.nodePort', undefined],
+  ],
   ['health is reported for requested resources', pod, health({ name: 'a.b/gpu' }), /container's resource requests/u],
   ['health is reported for own claims', pod, health({ name: 'claim:a' }), /container's resource claims/u],
   ['health has three values', pod, health({ name: 'cpu', resources: [{ resourceID: 'a' }] }), /health: Unsupported/u],

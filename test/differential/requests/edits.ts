@@ -30,7 +30,7 @@ export function editText({ path, value }: Edit): string {
 
 /** The paths of empty lists, maps and bytes, as in `.spec.containers[].args`. Go tells them from absent ones, and our objects do not. */
 export function emptyCollections(schema: Schema | undefined, value: unknown, path = ''): readonly string[] {
-  if (schema?.type === 'bytes') return value === '' ? [path] : [];
+  if (schema?.type === 'bytes') return value === '' || deepEqual(value, []) ? [path] : [];
   if (typeof value !== 'object' || value === null) return [];
   const entries = Object.entries(value);
   if (schema?.type === 'model')

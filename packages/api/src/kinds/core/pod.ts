@@ -148,7 +148,10 @@ export const pods = defineKind<Pod>({
     deleteAnswer: 'object',
     prepareForCreate: (object) => ({ ...withAppArmorFields(withSelectedLabels(object)), status: firstStatus(object) }),
     // A status write, such as a kubelet's, cannot change owner references or begin a deletion.
-    statusKeeps: [['metadata', 'ownerReferences']],
+    statusKeeps: [
+      ['metadata', 'ownerReferences'],
+      ['metadata', 'deletionTimestamp'],
+    ],
     prepareForStatusUpdate: (object, { metadata, status }) => ({
       ...object,
       metadata: {

@@ -119,8 +119,9 @@ function withoutOutgrown(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
   const outgrown = onlyOfSome.flatMap(([isOwner, ...fields]) =>
     isOwner(old) && !isOwner(spec) ? fields.filter((field) => deepEqual(spec[field], old[field])) : [],
   );
-  const nodePortsOf = ({ ports = [] }: ServiceSpec): unknown => ports.map(({ nodePort }) => nodePort);
-  const losesPorts = hasNodePorts(old) && !hasNodePorts(spec) && deepEqual(nodePortsOf(spec), nodePortsOf(old));
+  const oldPorts = new Set(old.ports?.map(({ nodePort }) => nodePort));
+  const hasOnlyOldPorts = (spec.ports ?? []).every(({ nodePort }) => !nodePort || oldPorts.has(nodePort));
+  const losesPorts = hasNodePorts(old) && !hasNodePorts(spec) && hasOnlyOldPorts;
   return {
     ...spec,
     ...Object.fromEntries(outgrown.map((field) => [field, undefined])),
