@@ -25,11 +25,11 @@ const sources = ['packages/apiserver/test', 'test/components', 'test/conformance
   .filter((file) => file.endsWith('.test.ts') && !file.endsWith('.long.test.ts'))
   .filter((file) => /start(?:Cluster|TestApiServer)\(/u.test(readFileSync(join(root, file), 'utf8')));
 
-/** The small size keeps the files that lean most on the store: transactions, paging, leases and watches. */
-const core = /\/(writes|list|fences|watch-resume)\.test\.ts$/u;
+/** The small size keeps the files that lean most on the store: transactions and watches. */
+const core = /\/(writes|watch-resume)\.test\.ts$/u;
 const chosen = sized({ small: sources.filter((file) => core.test(file)), full: sources });
 
 t.test('on our store', async (t) => {
-  t.ok(chosen.length >= sized({ small: 4, full: 21 }), `${chosen.length} files`);
+  t.ok(chosen.length >= sized({ small: 2, full: 21 }), `${chosen.length} files`);
   await spawnTests(t, chosen, { env: { ETCD_PATH: store } });
 });

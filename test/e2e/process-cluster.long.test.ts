@@ -13,7 +13,9 @@ t.test('a cluster whose pods are processes', { skip: missingTools('kubectl', 'et
   const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, kubelets: 3 });
   const others = Promise.all([
     t.test('no server resumes a TLS session or renegotiates', (t) => testHandshakes(t, cluster)),
-    t.test('the HPA scales up under load', async (t) => testAutoscaler(t, await cluster.createNamespace('autoscaler'))),
+    t.test('the HPA scales up under load', fullSizeOnly, async (t) =>
+      testAutoscaler(t, await cluster.createNamespace('autoscaler')),
+    ),
     t.test('the add-on `capacity`', async (t) => testCapacity(t, await cluster.createNamespace('capacity'))),
     t.test('a DaemonSet runs on each node, and is rolled', async (t) =>
       testDaemonSet(t, await cluster.createNamespace('daemon-set')),

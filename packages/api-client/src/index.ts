@@ -86,3 +86,4 @@ export type {
 } from './transport/transport.ts';
 export { type WorkQueue, type WorkQueueOptions, createWorkQueue } from './work-queue/work-queue.ts';
 export { type Reconcile, type Requeue, type WorkersOptions, runWorkers } from './work-queue/workers.ts';
+export { authorizationOf } from './transport/transport.ts';

@@ -1,3 +1,4 @@
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/compliance';
 import { openInheritableFiles } from './support/leaked-descriptors.ts';
@@ -7,14 +8,18 @@ import { openSandboxBench, whereAllowed } from './support/sandbox-bench.ts';
 const greeter = (port: number): string =>
   `require('net').createServer((socket) => socket.end('hello')).listen(${port})`;
 
-await openInheritableFiles(t);
-runtimeCompliance({
-  register: (sentence, run) => void t.test(`the sandbox runtime: ${sentence}`, whereAllowed, run),
-  open: openSandboxBench,
-  shell: (program) => ['/bin/sh', '-c', program],
-  greeter: (port) => ['node', '-e', greeter(port)],
-  otherUser: { uid: 1234, gid: 1235 },
-  isolates: true,
-});
+const runsAgain = isRoot && whereAllowed.skip === false;
 
-if (isRoot && whereAllowed.skip === false) await runAgain(import.meta.url, plainUser());
+await openInheritableFiles(t);
+// At the small size root runs only the ordinary user's pass.
+if (isFullSize || !runsAgain)
+  runtimeCompliance({
+    register: (sentence, run) => void t.test(`the sandbox runtime: ${sentence}`, whereAllowed, run),
+    open: openSandboxBench,
+    shell: (program) => ['/bin/sh', '-c', program],
+    greeter: (port) => ['node', '-e', greeter(port)],
+    otherUser: { uid: 1234, gid: 1235 },
+    isolates: true,
+  });
+
+if (runsAgain) await runAgain(import.meta.url, plainUser());

@@ -83,7 +83,7 @@ await t.test('the default cluster of root, with cgroups', { skip: skip || (!isRo
   const cluster = await startCluster(t, { ...shape, keepsRoot: true });
   await attack(t, { cluster, image, kind: 'root', hasCgroups: true });
   await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
-  await t.test('batch pods give way to production', async (t) =>
+  await t.test('batch pods give way to production', fullSizeOnly, async (t) =>
     testReclamation(t, await cluster.createNamespace('reclamation')),
   );
 });

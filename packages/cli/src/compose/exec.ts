@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type Readable, Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type { Pod, Status } from '@flotilla/api';
+import { authorizationOf } from '@flotilla/api-client';
 import { OperatingError, messageOf, unlessAborted } from '@flotilla/base';
 import { type ServiceState, readState } from '@flotilla/compose/project';
 import { WebSocket } from 'ws';
@@ -96,7 +97,7 @@ export async function runInPod(session: Session, { pod, command, stdin, tty = fa
     cert: pem(tls?.cert),
     key: pem(tls?.key),
     ...(tls?.serverName && { servername: tls.serverName }),
-    headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+    headers: token === undefined ? {} : authorizationOf(token),
   });
   const send = (channel: number, bytes: Uint8Array, done?: () => void): void =>
     socket.send(Buffer.concat([Uint8Array.of(channel), bytes]), () => done?.());

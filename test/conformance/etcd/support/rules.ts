@@ -4,6 +4,7 @@
  * is one of what we do otherwise on purpose.
  */
 import { readFileSync } from 'node:fs';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { RpcError } from '@flotilla/wire';
 import { type Client, connect } from './client.ts';
@@ -57,7 +58,8 @@ export function conformance(
     },
   });
   if (kinds === serverKinds && !hasEtcd) t.test(`${service}: etcd`, { skip: 'etcd is not installed' }, () => undefined);
-  for (const kind of kinds) {
+  // Three members have all that one has.
+  for (const kind of kinds === serverKinds && !isFullSize ? kinds.slice(1) : kinds) {
     t.test(`${service}: ${kind.name}`, async (t) => {
       const server = await kind.start(flags);
       const clients = server.targets.map((target) => connect(target, flags.tls));
