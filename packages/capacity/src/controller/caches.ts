@@ -1,4 +1,4 @@
-/** What the leader knows: its informers, and the latest usage of all pods. */
+/** The leader's informers, and the latest usage of all pods. */
 import { type KubeObject, type Pod, limitRanges, nodes, podMetrics, pods } from '@flotilla/api';
 import {
   type ApiClient,

@@ -78,7 +78,7 @@ export function rightSizer(dependencies: Dependencies, largestNode: () => PerRes
   };
 }
 
-/** Of the autoscalers that update the same target, the oldest one does. */
+/** If several autoscalers would update one target, only the oldest does. */
 function rivalOf(autoscaler: VerticalPodAutoscaler, all: readonly VerticalPodAutoscaler[]): string | undefined {
   const updates = ({ spec }: VerticalPodAutoscaler): boolean => spec.updatePolicy?.updateMode !== 'Off';
   const rank = ({ metadata }: KubeObject): string => `${metadata.creationTimestamp} ${metadata.name}`;

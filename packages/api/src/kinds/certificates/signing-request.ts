@@ -50,7 +50,7 @@ const hashes: Readonly<Record<string, string | null>> = {
 };
 
 const rsaPssId = '2a864886f70d01010a';
-/** By the object identifier in the parameters of RSA-PSS. */
+/** Hashes, keyed by their object identifier in the parameters of RSA-PSS. */
 const pssHashes: Readonly<Record<string, string>> = {
   '608648016503040201': 'sha256',
   '608648016503040202': 'sha384',
