@@ -1,4 +1,4 @@
-/** What the controller may do, apart from its election. */
+/** The controller's rights, apart from those for its election. */
 import type { rbacV1 } from '@flotilla/api';
 import { verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
 import { scaledKinds } from './right-size.ts';

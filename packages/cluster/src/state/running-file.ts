@@ -36,7 +36,7 @@ export interface RunningCluster {
   readonly apiServers: readonly { readonly name: string; readonly endpoint: string }[];
   /** Whether the cluster has been ready at least once. */
   readonly ready: boolean;
-  /** What is stuck, a sentence each. */
+  /** A sentence for each thing that is stuck. */
   readonly problems?: readonly string[];
   /** A sentence that describes pod isolation on this machine; empty until it is known. */
   readonly pods: string;

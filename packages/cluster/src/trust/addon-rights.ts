@@ -7,7 +7,7 @@ interface AddonRights {
   /** The controller's user, and the name of its roles. */
   readonly name: string;
   readonly electionName: string;
-  /** What the controller does apart from its election. */
+  /** The controller's rights, apart from those for its election. */
   readonly controllerRules: readonly rbacV1.PolicyRule[];
   readonly kind: Pick<ResourceType, 'group' | 'plural'>;
 }
