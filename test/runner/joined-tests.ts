@@ -7,8 +7,8 @@ import { readFile } from 'node:fs/promises';
 import { pathToFileURL } from 'node:url';
 import { type Metafile, type OnResolveArgs, type Plugin, build } from 'esbuild';
 
-/** These libraries have many modules, and read no file beside them. */
-const joinedLibraries = new Set(['@peculiar/x509', '@opentelemetry/api', 'prom-client', 'jose']);
+/** These libraries have many modules, and need no file beside them. Loading tap alone takes 0.4 s. */
+const joinedLibraries = new Set(['@peculiar/x509', '@opentelemetry/api', 'prom-client', 'jose', 'tap', 'yaml']);
 
 /** Node loads all other packages itself. */
 function isJoined({ path, importer, kind }: OnResolveArgs): boolean {
@@ -34,7 +34,9 @@ const ownModules: Plugin = {
 /** A test that asks V8's inspector counts the work of each module, and would find none of them in a joined file. */
 function usesInspector(program: string, { inputs }: Metafile): boolean {
   const reached = new Set([program]);
-  for (const file of reached) for (const { path } of inputs[file]?.imports ?? []) reached.add(path);
+  for (const file of reached) {
+    if (!file.includes('node_modules/')) for (const { path } of inputs[file]?.imports ?? []) reached.add(path);
+  }
   return reached.has('node:inspector') || reached.has('node:inspector/promises');
 }
 
