@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sampled } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
@@ -105,7 +105,7 @@ t.test('the packed package', async (t) => {
 
   await t.test(
     'runs a pod on a system that looks like macOS',
-    { skip: missingTools('unshare', 'ps', 'curl') },
+    { skip: fullSizeOnly.skip || missingTools('unshare', 'ps', 'curl') },
     async (t) => {
       const cwd = join(directory, 'like-macos');
       await mkdir(cwd);

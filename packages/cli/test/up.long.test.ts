@@ -363,7 +363,7 @@ void t.test('what is wrong is said in one sentence, and the exit code is not 0',
   t.match(await place.run('get', 'pods', '--kubeconfig', 'none'), { code: 1, stderr: /kubeconfig none/ });
 });
 
-void t.test('the commands that up suggests work as printed, with --detach and --state-dir', async (t) => {
+void t.test('the commands that up suggests work as printed, with --detach and --state-dir', fullSizeOnly, async (t) => {
   const place = freshPlace(t);
   place.write('test.yaml', config('one', 'runtime: process'));
   const state = ['--state-dir', "Ann's state"];

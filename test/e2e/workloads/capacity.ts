@@ -6,7 +6,7 @@ import { batchAmountsIn, recommendationOf, verticalPodAutoscalers } from '@floti
 import type { Test } from 'tap';
 import { parse } from 'yaml';
 import type { Cluster } from '../support/cluster.ts';
-import { apply, clientOf, isReady, podsOf, pollApi, untilReady } from '../support/objects.ts';
+import { apply, kubectlOutput, clientOf, isReady, podsOf, pollApi, untilReady } from '../support/objects.ts';
 
 // The node has no images, and the CPU that a pod's start takes must not change its recommendation.
 const guide = readFileSync(new URL('../../../docs/capacity.md', import.meta.url), 'utf8')
@@ -183,4 +183,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
     await pollApi('no node offers batch resources', async () => (await offers()).every((bytes) => bytes === 0));
     t.ok(recommendationOf(await autoscalers.get({ namespace, name: 'hog' }), 'main'));
   });
+
+  // Its budget would block the drains of other subjects.
+  await kubectlOutput(cluster, 'delete', 'namespace', namespace);
 }

@@ -1,6 +1,6 @@
 /** Every rule of this folder, on each runtime that can: one cluster a runtime. The small size has a sample, most of it on the default runtime. */
 import t from 'tap';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sampled } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import { testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
@@ -25,7 +25,7 @@ const { RUNTIME: chosenRuntime, RULE: chosenRule = '' } = process.env;
 
 for (const runtime of ['process', 'sandbox', 'containerd'] as const) {
   if (chosenRuntime !== undefined && chosenRuntime !== runtime) continue;
-  const skip = missingTools('kubectl', 'curl') || skips[runtime];
+  const skip = missingTools('kubectl', 'curl') || skips[runtime] || (runtime === 'containerd' && fullSizeOnly.skip);
   t.test(`pods of the ${runtime} runtime`, { skip, jobs: 2 }, async (t) => {
     const bench =
       runtime === 'containerd'
@@ -33,7 +33,7 @@ for (const runtime of ['process', 'sandbox', 'containerd'] as const) {
         : { cluster: await startCluster(t, { ...smallCluster, runtime }), image: 'none' };
     const own = rules.filter(({ name, on }) => (on?.includes(runtime) ?? true) && new RegExp(chosenRule).test(name));
     await Promise.all(
-      (chosenRule === '' ? sampled(own, runtime === 'sandbox' ? 2 : 8) : own).map((rule) =>
+      (chosenRule === '' ? sampled(own, runtime === 'sandbox' ? 3 : 8) : own).map((rule) =>
         t.test(rule.name, { buffered: true }, (t) => checkRule(t, rule, { ...bench, kubectl: 'kubectl' })),
       ),
     );
