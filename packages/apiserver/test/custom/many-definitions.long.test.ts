@@ -3,7 +3,7 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type RestClient, startCluster } from '../support/cluster.ts';
 
-const count = sized({ small: 80, full: 1000 });
+const count = sized({ small: 100, full: 1000 });
 const groupCount = 50;
 const writers = 8;
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
