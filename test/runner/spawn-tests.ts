@@ -22,7 +22,9 @@ const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS'].flatMap((name) => ['-u', n
 function nodeFor(source: string): string {
   const computes = /^packages\/(api|apiserver|brain|cel|controllers|raft|scheduler|simulator|store)\//.test(source);
   const node24 = join(root, '.node/24/bin/node');
-  return computes && existsSync(node24) ? node24 : process.execPath;
+  // Its patterns take three times as long there.
+  const isSlower = source.includes('hostile-custom-objects');
+  return computes && !isSlower && existsSync(node24) ? node24 : process.execPath;
 }
 
 /** Returns the path of the compiled test in the repository. */
