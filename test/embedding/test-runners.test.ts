@@ -23,7 +23,9 @@ t.test('the examples of tests', { skip: skipWithout('test-runners') }, async (t)
     t.equal(code, 0, name, { stdout, stderr });
   };
 
-  await t.spawn(process.execPath, ['--test', example('web.node.test.mjs')], { cwd: directory }, 'node:test');
+  // tap would load its hooks into the process.
+  const nodeTest = ['-u', 'NODE_OPTIONS', process.execPath, '--test', example('web.node.test.mjs')];
+  await t.spawn('env', nodeTest, { cwd: directory }, 'node:test');
 
   if (isFullSize) {
     const vitest = [
