@@ -50,6 +50,6 @@ for (const { library, skip, sentence = library, command, env } of clients) {
     const path = programPath(library);
     const [program, ...args] = command(path);
     const options = { env: { ...process.env, KUBECONFIG: cluster.kubeconfig, ...env?.(path) } };
-    await t.spawn(program, args, options, 'what its users do');
+    await t.spawn('env', ['-u', 'NODE_OPTIONS', program, ...args], options, 'what its users do');
   });
 }

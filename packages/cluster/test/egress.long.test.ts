@@ -283,5 +283,9 @@ else {
   const trial = 'nft list ruleset && perl -e 1 && test -e /proc/net/ipv6_route';
   const { status } = spawnSync('unshare', [...machine, '-pf', '--mount-proc', 'sh', '-c', trial], { env });
   const skip = status !== 0 && 'needs user namespaces, IPv6, nftables and Perl';
-  await t.spawn('unshare', [...machine, process.execPath, fileURLToPath(import.meta.url), 'inside'], { name, skip });
+  await t.spawn(
+    'env',
+    ['-u', 'NODE_OPTIONS', 'unshare', ...machine, process.execPath, fileURLToPath(import.meta.url), 'inside'],
+    { name, skip },
+  );
 }

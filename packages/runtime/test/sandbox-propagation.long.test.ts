@@ -42,4 +42,9 @@ async function check(test: Test): Promise<void> {
 const name = 'a later mount of the machine is seen in the volumes that ask for it, and in no others';
 const skip = whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root');
 if (skip !== false || process.argv[2] === 'inside') await t.test(name, { skip }, check);
-else await t.spawn('unshare', ['--mount', process.execPath, fileURLToPath(import.meta.url), 'inside'], { name });
+else
+  await t.spawn(
+    'env',
+    ['-u', 'NODE_OPTIONS', 'unshare', '--mount', process.execPath, fileURLToPath(import.meta.url), 'inside'],
+    { name },
+  );
