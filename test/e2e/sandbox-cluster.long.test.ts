@@ -34,10 +34,8 @@ t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
     t.test('common images and servers', { skip: missingTools(...imageTools) }, async (t) =>
       testImages(t, await cluster.createNamespace('images')),
     ),
-    t.test(
-      'an image is built, and its pods are rolled',
-      { skip: fullSizeOnly.skip || missingTools('busybox') },
-      async (t) => testBuiltImages(t, await cluster.createNamespace('built')),
+    t.test('an image is built, and its pods are rolled', { skip: missingTools('busybox') }, async (t) =>
+      testBuiltImages(t, await cluster.createNamespace('built')),
     ),
     t.test('`images.registries` names a mirror', fullSizeOnly, async (t) =>
       testMirror(t, await cluster.createNamespace('mirror')),
