@@ -72,10 +72,14 @@ export function estimate(history: UsageHistory): PerResource<Estimate> {
   // A short history may have missed the peak. So the target starts twice as high, and a running pod is not shrunk unless it has 37
   // times the target after an hour, or twice the target after six.
   const caution = 1 + 2 ** (-observedMs / (4 * hourMs));
-  const patience = Math.min(1000, ((6 * hourMs) / observedMs) ** 2);
+  const uncertainty = Math.min(1000, ((6 * hourMs) / observedMs) ** 2);
   return perResource((name) => {
     const target = Math.max(least[name], needed[name] * caution);
     const [lower, upper] = bounds[name];
-    return { target, lowerBound: Math.max(least[name], needed[name]) * lower, upperBound: target * (upper + patience) };
+    return {
+      target,
+      lowerBound: Math.max(least[name], needed[name]) * lower,
+      upperBound: target * (upper + uncertainty),
+    };
   });
 }
