@@ -75,8 +75,10 @@ const recheckMs = 1_000;
 const terminationTimeoutMs = 30_000;
 /** The grace period of pods that must be evicted at once. */
 const hardGraceSeconds = 1;
-/** Measuring directories takes at most this part of the time. */
-const measuringShare = 20;
+/** The pause after a measurement of the pods' storage, as a multiple of its duration. */
+const measuringPauseFactor = 20;
+/** A pod can make one measurement slow, with many files or processes. That must not suspend all limits for long. */
+const measuringPauseMaxMs = 30_000;
 
 export function createEvictions(options: EvictionsOptions): Evictions {
   const { settings, usage, disk, clock, logger } = options;
@@ -103,7 +105,8 @@ export function createEvictions(options: EvictionsOptions): Evictions {
       const message = brokenLimit(pod, await podDiskOf(disk, pod, containers));
       if (message !== undefined) broken.push({ pod, message, graceSeconds: hardGraceSeconds, isDisruption: false });
     }
-    measureLimitsAtMs = clock.monotonicMs() + measuringShare * (clock.monotonicMs() - beganMs);
+    const endedMs = clock.monotonicMs();
+    measureLimitsAtMs = endedMs + Math.min(measuringPauseFactor * (endedMs - beganMs), measuringPauseMaxMs);
     await Promise.all(broken.map(evict));
     return broken.length > 0;
   };

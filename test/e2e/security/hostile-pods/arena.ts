@@ -97,7 +97,11 @@ export async function launch(
 export async function podUntil({ cluster }: Arena, name: string, isReached: (pod: Pod) => boolean): Promise<Pod> {
   const resource = (await clientOf(cluster)).resource(pods);
   const read = () => resource.get({ namespace: cluster.namespace, name });
-  await pollApi(`the pod ${name} is in the expected state`, async () => isReached(await read()));
+  try {
+    await pollApi(`the pod ${name} is in the expected state`, async () => isReached(await read()));
+  } catch (cause) {
+    throw new Error(`the pod ${name} has the status ${JSON.stringify((await read()).status)}`, { cause });
+  }
   return read();
 }
 
