@@ -84,7 +84,8 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
     server.on('message', (message, from) => server.send(`heard ${message.toString()}`, from.port, from.address));
     await once(server, 'listening');
     t.teardown(() => server.close());
-    const ask = `exec 3<>/dev/udp/${host}/${server.address().port}; echo pod >&3; head -c 10 <&3`;
+    // Another subject has an egress policy, so a new pod's packets are dropped until the proxy knows its address.
+    const ask = `exec 3<>/dev/udp/${host}/${server.address().port}; while echo pod; do sleep 0.5; done >&3 & head -c 10 <&3`;
     t.equal(await outputOf(cluster, 'caller', `bash -c '${ask}'`), 'heard pod\n');
   });
 

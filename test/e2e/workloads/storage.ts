@@ -1,7 +1,7 @@
 /** Storage as a chart expects it: a StatefulSet claims volumes without naming a class, and finds its data again. */
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
-import { apply, untilReady } from '../support/objects.ts';
+import { apply, kubectlOutput, untilReady } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
 const statefulSet = {
@@ -47,8 +47,9 @@ export async function testStorage(t: Test, cluster: Cluster): Promise<void> {
   await until('the first one finds what it wrote', isLogged('db-0', 'db-0\ndb-0\n'));
   t.match((await kubectl('get', 'storageclass')).stdout, /standard \(default\) +flotilla.dev\/local-path/);
 
-  const volumes = async (): Promise<string> => (await kubectl('get', 'pv', '-o', 'name')).stdout;
-  t.equal((await volumes()).trim().split('\n').length, 2);
+  const own = `jsonpath={.items[?(@.spec.claimRef.namespace=="${cluster.namespace}")].metadata.name}`;
+  const volumes = (): Promise<string> => kubectlOutput(cluster, 'get', 'pv', '-o', own);
+  t.equal((await volumes()).split(' ').length, 2);
   await kubectl('delete', 'statefulset', 'db');
   await until('the volumes are gone', async () => (await volumes()) === '');
 }
