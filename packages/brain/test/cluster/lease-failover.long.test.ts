@@ -50,24 +50,21 @@ async function leaderOf(clients: readonly TestClient[]): Promise<number> {
   }
 }
 
-/** Ends a leader by SIGKILL or SIGTERM, and starts it again; how long nobody led, as a client sees it. */
-async function changeLeader({ plan, members, clients }: Processes, signal: NodeJS.Signals): Promise<number> {
+/** Ends a leader by SIGKILL or SIGTERM, and starts it again. */
+async function changeLeader({ plan, members, clients }: Processes, signal: NodeJS.Signals): Promise<void> {
   const leader = await leaderOf(clients);
   const planned = plan.members[leader];
   const victim = members[leader];
   if (!planned || !victim) throw new Error('no leader');
-  const beganMs = performance.now();
   await stopProcess(victim, signal);
   const survivor = clients[(leader + 1) % 3];
   await until(async () => {
     const put = survivor?.kv.Put({ key: key('after') }, { timeoutMs: 1000 });
     return (await put?.catch(() => undefined)) !== undefined;
   });
-  const goneMs = performance.now() - beganMs;
   const again = spawnMember(planned);
   members[leader] = again;
   await again.ready;
-  return goneMs;
 }
 
 /** A lease with a key; its id. */
@@ -86,13 +83,37 @@ async function renewedTtl(client: TestClient, ID: LeaseId): Promise<number> {
   return 0;
 }
 
-/** Undefined when nobody says. */
-async function isThere(clients: readonly TestClient[], name: string): Promise<boolean | undefined> {
+/** Undefined when no member answers. */
+async function read(clients: readonly TestClient[], name: string): Promise<etcdserverpb.RangeResponse | undefined> {
   for (const client of clients) {
     const answer = await client.kv.Range({ key: key(name) }, { timeoutMs: 1000 }).catch(() => undefined);
-    if (answer) return answer.kvs.length > 0;
+    if (answer) return answer;
   }
   return undefined;
+}
+
+/**
+ * Reads a key until it is gone. A busy machine adds elections and stalls to the planned ones, so both are taken from the answers.
+ * Times count from `grantedMs`.
+ */
+async function observeLease(clients: readonly TestClient[], name: string, grantedMs: number) {
+  const terms = new Set<number>();
+  let [livedMs, answeredMs, stalledMs, lastChangeMs] = [0, 0, 0, 0];
+  await until(async () => {
+    const askedMs = performance.now() - grantedMs;
+    const answer = await read(clients, name);
+    if (!answer) return false;
+    const gapMs = performance.now() - grantedMs - answeredMs;
+    answeredMs += gapMs;
+    if (answer.kvs.length === 0) return true;
+    livedMs = askedMs;
+    if (gapMs > electionTimeoutMs / 2) stalledMs += gapMs;
+    const term = Number(answer.header?.raft_term);
+    if (!terms.has(term)) lastChangeMs = answeredMs;
+    terms.add(term);
+    return false;
+  });
+  return { livedMs, goneMs: answeredMs, stalledMs, lastChangeMs, changes: Math.max(...terms) - Math.min(...terms) };
 }
 
 t.test('a lease ends within its bound although leaders change several times, and not before its time', async (t) => {
@@ -100,22 +121,8 @@ t.test('a lease ends within its bound although leaders change several times, and
   const { clients } = processes;
   const grantedMs = performance.now();
   await grant(clients, 'leased', 8);
-  // It was there for so long at least: when its end is noticed says how busy the machine is, too.
-  let livedMs = 0;
-  const isLeased = async (): Promise<boolean> => {
-    const askedMs = performance.now();
-    const isAnswered = await isThere(clients, 'leased');
-    if (isAnswered) livedMs = askedMs - grantedMs;
-    return isAnswered ?? true;
-  };
-  let leaderlessMs = 0;
-  let changes = 0;
-  let lastChangeMs = 0;
-  const changeNow = async (signal: NodeJS.Signals): Promise<void> => {
-    lastChangeMs = performance.now() - grantedMs;
-    leaderlessMs += await changeLeader(processes, signal);
-    changes++;
-  };
+  let hasEnded = false;
+  const observed = observeLease(clients, 'leased', grantedMs).finally(() => (hasEnded = true));
   // The first change comes after the remaining time was written down; the last two come close together.
   for (const [afterMs, signal] of [
     [checkpointStepMs({ ttlSeconds: 8 }) + 1300, 'SIGKILL'],
@@ -124,15 +131,14 @@ t.test('a lease ends within its bound although leaders change several times, and
     [7600, 'SIGKILL'],
   ] as const) {
     await until(() => performance.now() - grantedMs > afterMs);
-    if (await isLeased()) await changeNow(signal);
+    if (!hasEnded) await changeLeader(processes, signal);
   }
-  await until(async () => !(await isLeased()));
-  const goneMs = performance.now() - grantedMs;
+  const { livedMs, goneMs, stalledMs, lastChangeMs, changes } = await observed;
   t.comment(`${changes} changes of leader`);
   t.ok(goneMs >= 8000, `${goneMs} ms`);
-  const boundMs = 8000 + 1500 + changes * (2000 + electionTimeoutMs) + leaderlessMs;
+  const boundMs = 8000 + 1500 + changes * (2000 + electionTimeoutMs) + stalledMs;
   t.ok(livedMs <= boundMs, `${livedMs} ms of at most ${boundMs} ms`);
-  t.ok(livedMs - leaderlessMs < lastChangeMs + 8000, 'its time did not begin anew with the last leader');
+  t.ok(livedMs - stalledMs < lastChangeMs + 8000, 'its time did not begin anew with the last leader');
 });
 
 t.test('a lease that is kept alive through changes of leader never ends before its time', async (t) => {
@@ -164,6 +170,6 @@ t.test('a lease that is kept alive through changes of leader never ends before i
     await changeLeader(processes, signal);
     if (!(await renew())) break;
   }
-  await until(async () => (await isThere(clients, 'kept')) === false);
+  await until(async () => (await read(clients, 'kept'))?.kvs.length === 0);
   t.ok(performance.now() - renewedMs >= ttlSeconds * 1000, `after ${renewals} renewals`);
 });
