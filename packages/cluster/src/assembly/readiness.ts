@@ -1,11 +1,11 @@
 /** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
-import { type ConfigMap, configMaps, leases } from '@flotilla/api';
+import { type ConfigMap, configMaps, leases, nodes } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import { type Clock, markHandled, messageOf, sleep } from '@flotilla/base';
 import type { AdminClients } from '../components/component.ts';
 import type { ClusterConfig } from '../config/cluster-config.ts';
 import { type Assembly, notReady, startTimeoutMs } from './assemble.ts';
-import { observeCluster } from './observe.ts';
+import { type ReadObjects, nodeView, observeCluster } from './observe.ts';
 
 export interface ReadinessOptions {
   readonly assembly: Pick<Assembly, 'ready' | 'starting'>;
@@ -46,7 +46,7 @@ export async function untilReady(options: ReadinessOptions): Promise<void> {
 
 async function whatIsMissing(options: ReadinessOptions): Promise<string | undefined> {
   const { admin, config, signal } = options;
-  const view = await observeCluster(admin, signal);
+  const view = await observeCluster(admin, signal, ownNodes(options));
   if (!view.members.some(({ status }) => status === 'leader')) return 'the members have elected no leader';
   if (!view.apiAnswers) return 'no API server answers';
   const elections = [
@@ -60,6 +60,18 @@ async function whatIsMissing(options: ReadinessOptions): Promise<string | undefi
   const waiting = config.kubelets.find(({ name }) => !view.nodes.some((node) => node.name === name && node.ready));
   if (waiting) return `node ${waiting.name} is not ready`;
   return firstWrite(options);
+}
+
+/** The cluster may have thousands of other nodes and pods, which are too many to poll. */
+function ownNodes({ admin, config }: ReadinessOptions): ReadObjects {
+  return async (signal) => {
+    const lists = await Promise.all(
+      config.kubelets.map(({ name }) =>
+        admin.api.resource(nodes).list({ fieldSelector: `metadata.name=${name}`, signal }),
+      ),
+    );
+    return { nodes: lists.flatMap(({ items }) => items.map(nodeView)), pods: [] };
+  };
 }
 
 /** @returns undefined when the election has a leader of this run; else a reason to append */
