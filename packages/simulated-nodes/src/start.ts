@@ -1,6 +1,7 @@
 /**
  * Many nodes from one process. They register, renew their leases and let pods run, without a container, a port or a program: what
- * is bound to them counts as running, if it fits. One watch of pods and one of nodes serve them all.
+ * is bound to them counts as running, if it fits. One watch of pods and one of nodes serve them all. A single node watches only
+ * its own objects, so a kubelet's credential is enough for it.
  */
 import { type Node, type Pod, type PodStatus, nodes, pods } from '@flotilla/api';
 import {
@@ -38,6 +39,8 @@ export interface SimulatedNodesOptions {
   readonly client: ApiClient;
   readonly count: number;
   readonly namePrefix?: string;
+  /** The number in the first node's name. Default: 0. */
+  readonly firstOrdinal?: number;
   readonly zones?: readonly string[];
   readonly leaseDurationSeconds?: number;
   readonly cpu?: string;
@@ -68,8 +71,12 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   const paused = new Set<string>();
   const group = createTaskGroup();
   const common = { clock, randomness, logger, transform: withoutManagedFields };
-  const nodeCache = createInformer<Node>(client, nodes, common);
-  const podCache = createInformer<Pod>(client, pods, { ...common, fieldSelector: 'spec.nodeName!=' });
+  const selectors =
+    names.length === 1
+      ? { nodes: `metadata.name=${names[0]}`, pods: `spec.nodeName=${names[0]}` }
+      : { nodes: '', pods: 'spec.nodeName!=' };
+  const nodeCache = createInformer<Node>(client, nodes, { ...common, fieldSelector: selectors.nodes });
+  const podCache = createInformer<Pod>(client, pods, { ...common, fieldSelector: selectors.pods });
   const leaseKeeper = createLeaseKeeper(client, { clock, leaseDurationSeconds });
   const timetable = createTimetable(clock, randomness);
   const admissions = new Admissions();
@@ -200,11 +207,12 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
 function machinesOf({
   count,
   namePrefix = defaults.namePrefix,
+  firstOrdinal = 0,
   zones = [],
   ...options
 }: SimulatedNodesOptions): Machine[] {
   const { cpu = defaults.cpu, memory = defaults.memory, maxPods = defaults.pods } = options;
-  return Array.from({ length: count }, (_, ordinal) => ({
+  return Array.from({ length: count }, (_, index) => firstOrdinal + index).map((ordinal) => ({
     name: `${namePrefix}${ordinal}`,
     ordinal,
     zone: zones[ordinal % Math.max(1, zones.length)],
