@@ -1,11 +1,11 @@
 /** The authorization modes, under Kubernetes' names. */
+import { pods } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { KindCaches } from '../cache/kind-caches.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
 import type { AuthorizationMode, Decision } from './authorizer.ts';
 import { clusterRoles } from './bootstrap/cluster-roles.ts';
 import { nodeMode } from './node.ts';
-import { podsOfNodes } from './pods-of-nodes.ts';
 import { rbacMode } from './rbac.ts';
 import { createRoleIndex } from './role-index.ts';
 import { type AccessWebhookSettings, webhookMode } from './webhook.ts';
@@ -39,7 +39,7 @@ function always(decision: Decision): AuthorizationMode {
 const modes: Readonly<Record<Exclude<ModeName, 'Webhook'>, (sources: Sources) => AuthorizationMode>> = {
   Node({ caches, objects }) {
     const rules = clusterRoles.find(({ name }) => name === 'system:node')?.rules ?? [];
-    return nodeMode({ pods: podsOfNodes(caches), objects, rules });
+    return nodeMode({ pods: caches.of(pods.resource), objects, rules });
   },
   RBAC: ({ caches }) => rbacMode(createRoleIndex(caches)),
   AlwaysAllow: () => always({ verdict: 'allowed', reason: '' }),

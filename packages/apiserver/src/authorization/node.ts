@@ -19,15 +19,15 @@ import {
   volumeAttachments,
 } from '@flotilla/api';
 import { type ResourceAttributes, groupResource } from '../request/attributes.ts';
+import type { KindCache } from '../cache/kind-cache.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
 import { objectOf } from '../cache/version.ts';
 import { nodeNameOf } from '../request/user.ts';
 import { type AuthorizationMode, type Decision, unknown } from './authorizer.ts';
 import { type Rule, ruleAllows } from './rules.ts';
-import type { PodsOfNodes } from './pods-of-nodes.ts';
 
 export interface NodeModeOptions {
-  readonly pods: PodsOfNodes;
+  readonly pods: KindCache;
   readonly objects: KnownObjects;
   /** The rules that every kubelet has. */
   readonly rules: readonly Rule[];
@@ -41,7 +41,7 @@ type Judge = (node: string, attributes: ResourceAttributes) => Decision;
 export function nodeMode(options: NodeModeOptions): AuthorizationMode {
   const { objects, rules } = options;
   const podsOn = (node: string): readonly Pod[] =>
-    [...options.pods.on(node)].map((version) => objectOf(version) as Pod);
+    [...options.pods.onNode(node)].map((version) => objectOf(version) as Pod);
   const named = (node: string, namespace: string, has: (names: NamedObjects, pod: Pod) => boolean): boolean =>
     podsOn(node).some((pod) => pod.metadata.namespace === namespace && has(namedObjects(pod), pod));
 

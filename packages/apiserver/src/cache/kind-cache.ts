@@ -16,6 +16,7 @@ import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-clie
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
 import { CacheEvent, type Selects, type WatchItem } from './cache-event.ts';
 import type { WindowLimits } from './event-window.ts';
+import { type IndexedValues, IndexedWatchers, MultiMap, nodeNameField } from './indexes.ts';
 import { RecentEvents } from './recent-events.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import type { StoreChange, StoreWatch, Subscriber } from './store-watch.ts';
@@ -34,7 +35,7 @@ export interface KindCacheOptions {
   readonly queue: QueueLimits;
 }
 
-export interface WatchStart {
+export interface WatchStart extends IndexedValues {
   /** Keys that the watcher may see begin with this. */
   readonly prefix: string;
   readonly selects: Selects;
@@ -42,6 +43,10 @@ export interface WatchStart {
   readonly after?: number;
   /** After the present state, a bookmark that says so. */
   readonly markInitialEnd?: boolean;
+}
+
+interface ListBounds extends Pick<IndexedValues, 'nodeName'> {
+  readonly limit?: number;
 }
 
 /** A listener that is told of each change in the same turn in which reads begin to show it. */
@@ -55,7 +60,7 @@ const loadPageLimit = 1_000;
 
 export class KindCache implements Subscriber {
   readonly #options: KindCacheOptions;
-  readonly #watchers = new Set<Watcher>();
+  readonly #watchers = new IndexedWatchers();
   readonly #followers: Follower[] = [];
   readonly #recent: RecentEvents;
   #objects = new Map<string, Version>();
@@ -64,6 +69,7 @@ export class KindCache implements Subscriber {
   /** The objects that this server is writing, by key, until the store reports a change there. */
   readonly #drafts = new Map<string, Draft>();
   #keys = new SortedKeys();
+  #byNode = new MultiMap<Version>();
   #loadRevision = 0;
   /** Changes that arrive while the list is read; undefined once it is there. */
   #pending: StoreChange[] | undefined;
@@ -141,7 +147,13 @@ export class KindCache implements Subscriber {
   }
 
   /** The present versions below a prefix that are selected, in the store's order; only the first `limit`. */
-  list(prefix: string, selects: Selects, limit = Infinity): Version[] {
+  list(prefix: string, selects: Selects, { limit = Infinity, nodeName }: ListBounds = {}): Version[] {
+    if (nodeName !== undefined) {
+      const selected = [...this.onNode(nodeName)].filter(
+        (version) => version.key.startsWith(prefix) && selects(version),
+      );
+      return selected.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
+    }
     const versions: Version[] = [];
     for (const keys of this.#keys.below(prefix)) {
       for (const key of keys) {
@@ -151,6 +163,11 @@ export class KindCache implements Subscriber {
       }
     }
     return versions;
+  }
+
+  /** The present versions with this `spec.nodeName`, in no particular order. */
+  onNode(nodeName: string): Iterable<Version> {
+    return this.#byNode.get(nodeName);
   }
 
   /** The number of objects below a prefix. */
@@ -193,8 +210,7 @@ export class KindCache implements Subscriber {
       initial: after === undefined ? this.#present(start) : this.#since(after, selects),
       limits: this.#options.queue,
     });
-    watcher.onEnd(() => this.#watchers.delete(watcher));
-    this.#watchers.add(watcher);
+    this.#watchers.add(watcher, start);
     return watcher;
   }
 
@@ -204,7 +220,7 @@ export class KindCache implements Subscriber {
   }
 
   onLost(): void {
-    this.#endWatchers();
+    this.#watchers.end();
     this.#drafts.clear();
     this.#pending = [];
     // Readers wait for this promise and see its failure; the next reader tries again.
@@ -220,15 +236,14 @@ export class KindCache implements Subscriber {
   /** Ends all watchers; the cache is not used any more. */
   close(): void {
     this.#unsubscribe?.();
-    this.#endWatchers();
+    this.#watchers.end();
   }
 
-  #endWatchers(): void {
-    for (const watcher of this.#watchers) watcher.end();
-  }
-
-  #present({ prefix, selects, markInitialEnd }: WatchStart): (WatchItem | Bookmark)[] {
-    const items: (WatchItem | Bookmark)[] = this.list(prefix, selects).map((version) => ({ type: 'ADDED', version }));
+  #present({ prefix, selects, nodeName, markInitialEnd }: WatchStart): (WatchItem | Bookmark)[] {
+    const items: (WatchItem | Bookmark)[] = this.list(prefix, selects, { nodeName }).map((version) => ({
+      type: 'ADDED',
+      version,
+    }));
     if (markInitialEnd === true) items.push({ type: 'BOOKMARK', revision: this.revision, initialEventsEnd: true });
     return items;
   }
@@ -246,6 +261,8 @@ export class KindCache implements Subscriber {
       this.#objects = objects;
       this.#keys = new SortedKeys();
       for (const key of objects.keys()) this.#keys.add(key);
+      this.#byNode = new MultiMap();
+      for (const version of objects.values()) this.#byNode.add(nodeNameField(version), version);
       this.#recent.restart(revision);
       this.#loadRevision = revision;
       const pending = this.#pending;
@@ -304,7 +321,9 @@ export class KindCache implements Subscriber {
     this.#drafts.delete(key);
     if (type === 'delete') this.#unreadable.delete(key);
     if (!previous && !current) return;
+    if (previous) this.#byNode.delete(nodeNameField(previous), previous);
     if (current) {
+      this.#byNode.add(nodeNameField(current), current);
       if (!previous) this.#keys.add(key);
       this.#objects.set(key, current);
     } else {
@@ -314,6 +333,6 @@ export class KindCache implements Subscriber {
     const event = new CacheEvent(revision, previous, current);
     this.#recent.push(event);
     for (const follower of this.#followers) follower.onEvent(event);
-    for (const watcher of this.#watchers) watcher.offer(event);
+    this.#watchers.offer(event);
   }
 }

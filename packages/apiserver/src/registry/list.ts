@@ -92,7 +92,7 @@ async function unconvertedPage(
 function cachedPage(
   cache: KindCache,
   target: Target,
-  { selects, isEverything, name }: Selection,
+  { selects, isEverything, name, nodeName }: Selection,
   limit: number,
 ): ListResult {
   const prefix = collectionPrefix(target);
@@ -100,7 +100,7 @@ function cachedPage(
   // Read one more than the page holds: the extra object shows where the next page begins.
   const versions = isOneKey(target, name)
     ? present(cache, prefix + name, selects)
-    : cache.list(prefix, selects, limit > 0 ? limit + 1 : Infinity);
+    : cache.list(prefix, selects, { nodeName, limit: limit > 0 ? limit + 1 : Infinity });
   const next = limit > 0 ? versions[limit] : undefined;
   if (!next) return { revision, continue: '', remainingItemCount: undefined, versions };
   return {

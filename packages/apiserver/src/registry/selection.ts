@@ -9,16 +9,15 @@ import {
   parseLabelSelector,
 } from '@flotilla/api';
 import type { Selects } from '../cache/cache-event.ts';
+import type { IndexedValues } from '../cache/indexes.ts';
 import type { Version } from '../cache/version.ts';
 
-export interface Selection {
+export interface Selection extends IndexedValues {
   readonly selects: Selects;
   /** The rest of the selector, which holds for objects after a webhook has converted them; undefined when `selects` is all. */
   readonly selectsConverted: Selects | undefined;
   /** Whether every object is selected. */
   readonly isEverything: boolean;
-  /** The one name that can be selected. */
-  readonly name: string | undefined;
 }
 
 /**
@@ -38,9 +37,11 @@ export function selection(kind: Kind, labelSelector: string, fieldSelector: stri
   const converted =
     kind.conversion?.strategy === 'Webhook' ? fields.filter(({ label }) => !label.startsWith('metadata.')) : [];
   const stored = fields.filter((field) => !converted.includes(field));
+  const required = (field: string) => stored.find(({ label, equal }) => label === field && equal)?.value;
   return {
     isEverything: labels.length === 0 && fields.length === 0,
-    name: fields.find(({ label, equal }) => label === 'metadata.name' && equal)?.value,
+    name: required('metadata.name'),
+    nodeName: required('spec.nodeName') || undefined,
     selects: (version) => fieldsMatch(stored, version) && matchesLabels(labels, version.labels),
     selectsConverted: converted.length > 0 ? (version) => fieldsMatch(converted, version) : undefined,
   };

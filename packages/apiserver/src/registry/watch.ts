@@ -40,7 +40,11 @@ export async function watchObjects(
   context: RequestContext,
 ): Promise<AsyncIterable<readonly WatchOutput[]>> {
   checkWatchOptions(options);
-  const { selects, selectsConverted } = selection(target.kind, options.labelSelector, options.fieldSelector);
+  const { selects, selectsConverted, name, nodeName } = selection(
+    target.kind,
+    options.labelSelector,
+    options.fieldSelector,
+  );
   const revision = parseResourceVersion(options.resourceVersion);
   const { cache, freshness } = sources;
   const fromPresent = revision === undefined || revision === 0 || options.sendInitialEvents === true;
@@ -60,6 +64,8 @@ export async function watchObjects(
   const watcher = cache.watch({
     prefix: collectionPrefix(target),
     selects,
+    name,
+    nodeName,
     ...(start !== undefined && { after: start }),
     markInitialEnd: options.sendInitialEvents === true && options.allowWatchBookmarks,
   });

@@ -165,3 +165,23 @@ t.test('a watcher goes on when the store is restarted', async (t) => {
   t.equal(said(await stream.next()), 'ADDED afterwards');
   stream.stop();
 });
+
+t.test("a node's lists and watches follow its own pods, from their binding to their deletion", async (t) => {
+  const ofNode = (node: string): string => `${pods}?fieldSelector=spec.nodeName%3D${node}`;
+  const listed = async (path: string) => (await client.get(path)).json.items.map(({ metadata }: Json) => metadata.name);
+  await client.create(pods, pod('on-z', { nodeName: 'here' }));
+  const stream = client.watch(`${ofNode('here')}&watch=1`);
+  t.teardown(() => stream.stop());
+  t.equal(said(await stream.next()), 'ADDED on-z');
+  await client.create(pods, pod('on-b', { nodeName: 'there' }));
+  await client.create(pods, pod('on-a'));
+  t.ok((await listed(ofNode(''))).includes('on-a'));
+  await client.create(`${pods}/on-a/binding`, { metadata: { name: 'on-a' }, target: { name: 'here' } });
+  await client.patch(`${pods}/on-a`, { metadata: { labels: { changed: 'yes' } } });
+  t.strictSame(await listed(ofNode('here')), ['on-a', 'on-z']);
+  t.strictSame(await listed(`${ofNode('here')}&limit=1`), ['on-a']);
+  t.strictSame(await listed(ofNode('here').replace('default', 'kube-system')), []);
+  await client.remove(`${pods}/on-z?gracePeriodSeconds=0`);
+  t.strictSame(await listed(ofNode('here')), ['on-a']);
+  t.strictSame((await take(stream, 3)).map(said), ['ADDED on-a', 'MODIFIED on-a', 'DELETED on-z']);
+});
