@@ -3,7 +3,14 @@ import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { type Logger, OperatingError, limitConnections, messageOf, tlsHandshakeTimeoutMs } from '@flotilla/base';
+import {
+  type Logger,
+  OperatingError,
+  apiListenBacklog,
+  limitConnections,
+  messageOf,
+  tlsHandshakeTimeoutMs,
+} from '@flotilla/base';
 import {
   type HttpHandler,
   type RpcServer,
@@ -11,6 +18,7 @@ import {
   listenForUpgrades,
   oneHandshake,
 } from '@flotilla/wire';
+import { paceHandshakes } from '../flow-control/handshakes.ts';
 import { connectionsTakenOver } from '../http/upgrade.ts';
 import { streamsOverWebSockets } from './websocket.ts';
 
@@ -60,6 +68,7 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
     },
     options.listener,
   );
+  paceHandshakes(server);
   const connections = limitConnections(server, { name: 'API server', logger: options.logger });
   // Node's own listener assumes HTTP/1.1, so it gets only the connections that did not negotiate h2.
   const http1 = server.listeners('secureConnection') as ((this: HttpServer, socket: TLSSocket) => void)[];
@@ -114,7 +123,7 @@ function listen(server: Server, { bindAddress, port }: SecurePortOptions): Promi
       );
     };
     server.once('error', onError);
-    server.listen(port, bindAddress, () => {
+    server.listen(port, bindAddress, apiListenBacklog, () => {
       server.off('error', onError);
       resolve();
     });

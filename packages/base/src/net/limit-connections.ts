@@ -8,6 +8,9 @@ import { type BudgetLease, connectionBudget } from './connection-budget.ts';
 /** For the `handshakeTimeout` of a TLS server. Node's default is two minutes. */
 export const tlsHandshakeTimeoutMs = 30_000;
 
+/** For listeners to which all nodes may connect at once. Beyond Node's default of 511, a client waits a second to resend its SYN. */
+export const apiListenBacklog = 4096;
+
 export interface ConnectionLimitOptions {
   /** Names the listener in the log. A client's connections to listeners of one name are counted together. */
   readonly name: string;
