@@ -14,6 +14,7 @@ import {
   type Logger,
   OperatingError,
   type Running,
+  apiListenBacklog,
   codeOf,
   limitConnections,
   messageOf,
@@ -35,7 +36,7 @@ export interface ForwarderOptions {
   readonly listen: ListenAddress | Server;
   /** A function gives the backends in the order in which a new connection tries them. */
   readonly backends: readonly Backend[] | (() => readonly Backend[]);
-  /** How long a backend may stay silent before the next one is tried, milliseconds. Default: 2,000. */
+  /** How long a backend may answer no new connection before the next one is tried, milliseconds. Default: 2,000. */
   readonly firstByteTimeoutMs?: number;
   /** How long a client is held while no backend answers, milliseconds. Default: 5,000. */
   readonly holdTimeoutMs?: number;
@@ -74,6 +75,9 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
   const sockets = new Set<Socket>();
   /** Connection → the name of its backend. */
   const answering = new Map<Socket, string>();
+
+  /** Backend name → how many connections it has answered. */
+  const answered = new Map<string, number>();
 
   const track = (socket: Socket): Socket => {
     sockets.add(socket);
@@ -120,10 +124,16 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
         createConnection({ host: candidate.host, port: candidate.port, noDelay: true, allowHalfOpen: true }),
       );
       backend = attempt;
-      const timer = clock.after(firstByteTimeoutMs, () => attempt.destroy());
+      let answeredBefore = answered.get(candidate.name);
+      // A backend that answers others is busy, not dead. Starting over would only add to its work.
+      const timer = clock.every(firstByteTimeoutMs, () => {
+        if (answered.get(candidate.name) === answeredBefore) attempt.destroy();
+        answeredBefore = answered.get(candidate.name);
+      });
       for (const bytes of flight) attempt.write(bytes);
       attempt.once('data', (first) => {
         answering.set(attempt, candidate.name);
+        answered.set(candidate.name, (answered.get(candidate.name) ?? 0) + 1);
         timer.cancel();
         // From here on the backend knows better whether the client has authenticated, and closes it if need be.
         connections.trust(client);
@@ -183,7 +193,7 @@ function moveToEnd(order: Backend[], backend: Backend): void {
 }
 
 async function listen(server: Server, where: ListenAddress | Server): Promise<void> {
-  server.listen(where);
+  server.listen(where, apiListenBacklog);
   try {
     await once(server, 'listening');
   } catch (error) {

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, createConnection, createServer } from 'node:net';
-import { silentLogger, systemClock } from '@flotilla/base';
+import { text } from 'node:stream/consumers';
+import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
 import { type Forwarder, startForwarder } from '@flotilla/network';
 import t from 'tap';
 
@@ -39,14 +40,14 @@ async function startBackend(t: { teardown(end: () => void): void }, name: string
 async function startWith(
   t: { teardown(end: () => Promise<void>): void },
   ports: readonly number[],
-  { firstByteTimeoutMs = 60_000, holdTimeoutMs = 60_000 } = {},
+  { firstByteTimeoutMs = 60_000, holdTimeoutMs = 60_000, clock = systemClock } = {},
 ): Promise<Forwarder> {
   const forwarder = await startForwarder({
     listen: { host: '127.0.0.1', port: 0 },
     backends: ports.map((port) => ({ name: `p${port}`, host: '127.0.0.1', port })),
     firstByteTimeoutMs,
     holdTimeoutMs,
-    clock: systemClock,
+    clock,
     logger: silentLogger,
   });
   t.teardown(() => forwarder.close());
@@ -96,6 +97,26 @@ void t.test('a mute backend is passed over with the same first flight', async (t
   const { port } = await startWith(t, [mute.port, b.port], { firstByteTimeoutMs: 50 });
   t.equal(await askOnce(port, 'hello'), 'b:hello');
   t.equal(await askOnce(port, 'hello'), 'b:hello', 'and it is tried last from then on');
+});
+
+void t.test('a client keeps its place at a backend that is busy with others', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => void server.close());
+  await once(server, 'listening');
+  const clock = createManualClock();
+  const options = { clock, firstByteTimeoutMs: 2000, holdTimeoutMs: 0 };
+  const { port } = await startWith(t, [(server.address() as AddressInfo).port], options);
+  const connect = async () => {
+    const client = createConnection({ host: '127.0.0.1', port });
+    const [backend] = (await once(server, 'connection')) as [Socket];
+    return { answer: text(client), backend };
+  };
+  const [waiting, other] = [await connect(), await connect()];
+  other.backend.end('first');
+  await other.answer;
+  await clock.advance(2000);
+  waiting.backend.end('second');
+  t.equal(await waiting.answer, 'second');
 });
 
 void t.test('a client that comes before any backend is held until one lives', async (t) => {
