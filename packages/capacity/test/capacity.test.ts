@@ -87,17 +87,32 @@ for (const [name, spec, request, limit] of policies) {
   });
 }
 
-t.test("a LimitRange's maximum caps the limit", async (t) => {
-  const cell = await startCell(t);
-  const spec = { limits: [{ type: 'Container', max: { memory: '500Mi' } }] };
-  const metadata = { namespace: 'default', name: 'range' };
-  await cell.client.resource(limitRanges).create({ apiVersion: 'v1', kind: 'LimitRange', metadata, spec });
-  await cell.addPod('a', small);
-  await cell.addAutoscaler();
-  cell.usage.set('a', busy);
-  await cell.minutes(0.5);
-  t.match(await cell.resourcesOf('a'), { requests: { memory: '250Mi' }, limits: { memory: '500Mi' } });
-});
+const idle = { cpu: '1m', memory: '1Mi' };
+const requestsOnly = policy({ controlledValues: 'RequestsOnly' });
+for (const [name, item, spec, usage, target] of [
+  ['maximum for the limit', { type: 'Container', max: { memory: '500Mi' } }, {}, busy, '250Mi'],
+  ['maximum for a pod', { type: 'Pod', max: { memory: '500Mi' } }, {}, busy, '250Mi'],
+  ['minimum for a pod', { type: 'Pod', min: { memory: '90Mi' } }, {}, idle, '90Mi'],
+  ['ratio', { type: 'Container', maxLimitRequestRatio: { memory: '2.5' } }, requestsOnly, idle, '80Mi'],
+] as const) {
+  t.test(`a recommendation honors a LimitRange's ${name}`, async (t) => {
+    const cell = await startCell(t);
+    const metadata = { namespace: 'default', name: 'range' };
+    await cell.client
+      .resource(limitRanges)
+      .create({ apiVersion: 'v1', kind: 'LimitRange', metadata, spec: { limits: [item] } });
+    await cell.addPod('a', small);
+    await cell.addAutoscaler(spec);
+    cell.usage.set('a', usage);
+    const nextTarget = async () => {
+      await cell.minutes(0.5);
+      return recommendationOf(await cell.autoscaler(), 'main')?.target['memory'];
+    };
+    t.equal(await nextTarget(), target);
+    await cell.removePod('a');
+    t.equal(await nextTarget(), target, 'also while there is no pod');
+  });
+}
 
 t.test('pods that need another QoS class are evicted one at a time, within minReplicas and budget', async (t) => {
   const cell = await startCell(t);
@@ -140,6 +155,33 @@ t.test('a resize that restarts a container waits for the budget', async (t) => {
   await cell.minutes(1.5);
   t.match(await cell.resourcesOf('a'), { requests: { memory: /^3\d\dMi$/ } });
   t.same(await cell.terminating(), []);
+});
+
+t.test('two workloads, which may share a budget, are not restarted together', async (t) => {
+  const cell = await startCell(t);
+  const resizePolicy = [{ resourceName: 'memory', restartPolicy: 'RestartContainer' }];
+  for (const name of ['a', 'b']) {
+    const targetRef = { kind: 'DaemonSet', name };
+    await cell.addPod(name, { ...small, resizePolicy }, {}, targetRef);
+    await cell.addAutoscaler({ targetRef, updatePolicy: { minReplicas: 1 } }, name);
+    cell.usage.set(name, busy);
+  }
+  const restartsAfter = async (minutes: number) => {
+    await cell.minutes(minutes);
+    return (await cell.events()).match(/resized in place/g)?.length;
+  };
+  t.same([await restartsAfter(0.5), await restartsAfter(1)], [1, 2]);
+});
+
+t.test('the autoscalers of a Deployment and of its ReplicaSet do not both update its pods', async (t) => {
+  const cell = await startCell(t);
+  const replicaSet = { kind: 'ReplicaSet', name: 'web-1' };
+  await cell.addPod('a', small, {}, replicaSet);
+  cell.usage.set('a', busy);
+  await cell.addAutoscaler({ targetRef: { kind: 'Deployment', name: 'web' } });
+  await cell.addAutoscaler({ targetRef: replicaSet }, 'web-too');
+  await cell.minutes(0.5);
+  t.match(JSON.stringify((await cell.autoscaler('web-too')).status), 'web already updates ReplicaSet web-1');
 });
 
 for (const [updateMode, evicted] of [
@@ -239,4 +281,15 @@ t.test('batch pods are evicted for memory at once, and for CPU after five minute
   cell.usage.set('production', { cpu: '10', memory: '200Gi' });
   await cell.minutes(6);
   t.same(await cell.terminating(), ['important', 'old', 'young']);
+});
+
+t.test('a rejected write to the node or to one victim does not save the other victims', async (t) => {
+  const cell = await startCell(t);
+  await cell.addPod('production', production);
+  await cell.addPod('first', batch);
+  await cell.addPod('second', batch, { priority: 1 });
+  cell.locked.add('node').add('first');
+  cell.usage.set('production', { cpu: '1', memory: '90Gi' });
+  await cell.minutes(0.5);
+  t.same(await cell.terminating(), ['second']);
 });

@@ -42,6 +42,8 @@ export async function startCell(t: Test) {
   const [podClient, autoscalers] = [client.resource(pods), client.resource(verticalPodAutoscalers)];
   const usage = new Map<string, ResourceList>();
   const budget = { isExhausted: false };
+  /** The names of the objects that can't be patched. */
+  const locked = new Set<string | undefined>();
   const real = client.transport;
   const transport: Transport = {
     ...real,
@@ -59,6 +61,7 @@ export async function startCell(t: Test) {
       if (ref.subresource === 'eviction' && budget.isExhausted) throw tooManyRequests('disruption budget', 0);
       return options.dryRun ? {} : real.create(ref, object, options);
     },
+    patch: (ref, ...rest) => (locked.has(ref.name) ? Promise.reject(new Error('denied')) : real.patch(ref, ...rest)),
     update: async (ref, object, options) => (options.dryRun ? object : real.update(ref, object, options)),
   };
   const status = { allocatable: { cpu: '10', memory: '100Gi' } };
@@ -84,14 +87,20 @@ export async function startCell(t: Test) {
     clock,
     usage,
     budget,
+    locked,
     pod,
     setStatus,
     minutes: (count: number) => clock.advance(count * 60_000),
-    /** A ready pod of the DaemonSet `web`. */
-    async addPod(name: string, container: Partial<Container>, spec: Partial<PodSpec> = {}): Promise<void> {
-      const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'DaemonSet', name: 'web', uid: 'web', controller: true }];
+    /** A ready pod, by default of the DaemonSet `web`. */
+    async addPod(
+      name: string,
+      container: Partial<Container>,
+      spec: Partial<PodSpec> = {},
+      owner = { kind: 'DaemonSet', name: 'web' },
+    ): Promise<void> {
+      const ownerReferences = [{ apiVersion: 'apps/v1', ...owner, uid: 'web', controller: true }];
       const containers = [{ name: 'main', image: 'none', ...container }];
-      const metadata = { namespace, name, ownerReferences };
+      const metadata = { namespace, name, ownerReferences, labels: { 'pod-template-hash': '1' } };
       await podClient.create({
         apiVersion: 'v1',
         kind: 'Pod',

@@ -13,6 +13,7 @@ import {
   timestamp,
 } from '@flotilla/api';
 import { type ApiClient, type Reconcile, unlessNotFound } from '@flotilla/api-client';
+import { allEnded } from '@flotilla/base';
 import { type NodeState, planNode } from '../reclamation/plan.ts';
 import {
   type PerResource,
@@ -61,14 +62,15 @@ export function reclaimer(dependencies: Dependencies): Reconcile {
     );
     states.set(name, state);
     const steps = perResource((one) => Math.max(1, allocatable[one] * offerStep));
-    // The offer falls first, so that the scheduler does not put a victim's replacement here.
-    await publish(
-      client,
-      node,
-      perResource((one) => Math.floor(offer[one] / steps[one]) * steps[one]),
-      signal,
-    );
-    for (const { pod, resource } of victims) await unlessNotFound(evict(dependencies, pod.object, resource, signal));
+    const rounded = perResource((one) => Math.floor(offer[one] / steps[one]) * steps[one]);
+    // The offer falls first, so that the scheduler does not put a victim's replacement here. No failed write holds up an eviction.
+    try {
+      await publish(client, node, rounded, signal);
+    } finally {
+      await allEnded(
+        victims.map(({ pod, resource }) => unlessNotFound(evict(dependencies, pod.object, resource, signal))),
+      );
+    }
   };
 }
 

@@ -21,9 +21,9 @@ import {
   namespaceIndex,
   readScale,
 } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { type Clock, messageOf } from '@flotilla/base';
 import { type PerResource, minuteMs } from '../resources.ts';
-import { type VerticalPodAutoscaler, targetOf, verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
+import { type VerticalPodAutoscaler, targetOf, targetsOf, verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
 import { nextStatus } from '../right-sizing/recommender.ts';
 import { type Update, isDisruptive, reasonToWait, updateOf } from '../right-sizing/updates.ts';
 import { type Dependencies, byTarget } from './caches.ts';
@@ -35,13 +35,18 @@ const disruptionIntervalMs = minuteMs;
 export function rightSizer(dependencies: Dependencies, largestNode: () => PerResource): Reconcile {
   const { client, caches, recorder, clock } = dependencies;
   const resource = client.resource(verticalPodAutoscalers);
+  const claim = disruptionClaims(clock);
 
   return async (key, signal) => {
     let autoscaler = caches.autoscalers.get(key);
     if (!autoscaler) return;
     const nowMs = clock.wallMs();
     const own = caches.pods.byIndex(byTarget, targetOf(autoscaler));
-    const rival = rivalOf(autoscaler, caches.autoscalers.byIndex(byTarget, targetOf(autoscaler)));
+    const targets = new Set([targetOf(autoscaler), ...own.flatMap(targetsOf)]);
+    const rival = rivalOf(
+      autoscaler,
+      [...targets].flatMap((target) => caches.autoscalers.byIndex(byTarget, target)),
+    );
     if ((autoscaler.spec.recommenders?.[0]?.name ?? 'default') === 'default') {
       const status = nextStatus({
         autoscaler,
@@ -59,7 +64,7 @@ export function rightSizer(dependencies: Dependencies, largestNode: () => PerRes
 
     const current = autoscaler;
     const updates = own.flatMap((pod) => updateOf(current, pod, nowMs) ?? []);
-    const apply = (update: Update) => applyUpdate(dependencies, { autoscaler: current, update, signal });
+    const apply = (update: Update) => applyUpdate(dependencies, { autoscaler: current, update, claim, signal });
     for (const update of updates.filter((one) => !isDisruptive(one))) await apply(update);
 
     const disruptive = updates.find(isDisruptive);
@@ -78,7 +83,26 @@ export function rightSizer(dependencies: Dependencies, largestNode: () => PerRes
   };
 }
 
-/** If several autoscalers would update one target, only the oldest does. */
+/** Returns false if the disruption must wait. */
+type Claim = (update: Update) => boolean;
+
+/**
+ * A restart counts against a budget only once its pod is unready, and one budget may cover several workloads. So no other disruption
+ * in a namespace comes close to a restart.
+ */
+function disruptionClaims(clock: Clock): Claim {
+  const recent = new Map<string | undefined, { readonly method: Update['method']; readonly atMs: number }>();
+  return ({ pod: { metadata }, method }) => {
+    const nowMs = clock.monotonicMs();
+    for (const [namespace, { atMs }] of recent) if (nowMs - atMs >= disruptionIntervalMs) recent.delete(namespace);
+    const last = recent.get(metadata.namespace);
+    if (last && [last.method, method].includes('restart')) return false;
+    recent.set(metadata.namespace, { method, atMs: nowMs });
+    return true;
+  };
+}
+
+/** If several autoscalers would update the same pods, only the oldest does. */
 function rivalOf(autoscaler: VerticalPodAutoscaler, all: readonly VerticalPodAutoscaler[]): string | undefined {
   const updates = ({ spec }: VerticalPodAutoscaler): boolean => spec.updatePolicy?.updateMode !== 'Off';
   const rank = ({ metadata }: KubeObject): string => `${metadata.creationTimestamp} ${metadata.name}`;
@@ -103,7 +127,12 @@ async function replicasOf(
 /** A rejection by a quota, a LimitRange or a disruption budget becomes an event. The next round tries again. */
 async function applyUpdate(
   { client, recorder }: Dependencies,
-  { autoscaler, update, signal }: { autoscaler: VerticalPodAutoscaler; update: Update; signal: AbortSignal },
+  {
+    autoscaler,
+    update,
+    claim,
+    signal,
+  }: { autoscaler: VerticalPodAutoscaler; update: Update; claim: Claim; signal: AbortSignal },
 ): Promise<void> {
   const { pod, containers, method } = update;
   const { namespace, name, uid } = pod.metadata;
@@ -118,8 +147,11 @@ async function applyUpdate(
       await resize(true).catch((error: unknown) => {
         if (!isInvalid(error)) throw error;
       });
-    if (method !== 'resize') await evict(method === 'restart');
-    if (method !== 'evict') await resize(false);
+    if (method !== 'resize') await evict(true);
+    // A quota's rejection must not use up the claim that other workloads wait for.
+    if (method === 'restart') await resize(true);
+    if (isDisruptive(update) && !claim(update)) return;
+    await (method === 'evict' ? evict(false) : resize(false));
   } catch (error) {
     if (isConflict(error) || isNotFound(error)) return;
     if (!isForbidden(error) && !isInvalid(error) && !isTooManyRequests(error)) throw error;

@@ -1,5 +1,5 @@
 /** The next status of a VerticalPodAutoscaler. Its history is all the state there is, so a new leader carries on where the last one stopped. */
-import { type Container, type ContainerStatus, type LimitRange, type Pod, timestamp } from '@flotilla/api';
+import { type ContainerStatus, type LimitRange, type Pod, timestamp } from '@flotilla/api';
 import {
   type PerResource,
   type ResourceName,
@@ -17,9 +17,11 @@ import {
   type Recommendation,
   type VerticalPodAutoscaler,
   policyOf,
+  recommendationOf,
 } from './autoscaler.ts';
 import { maxContainers } from './definition.ts';
 import { type Estimate, estimate, hasLowConfidence, withOomKill, withSample } from './estimator.ts';
+import { type Range, admittedRequests } from './limit-ranges.ts';
 
 export interface Observation {
   readonly autoscaler: VerticalPodAutoscaler;
@@ -117,25 +119,15 @@ function recommend(observation: Observation, { containerName, usage }: Container
 }
 
 /** The requests that the container's policy and the LimitRanges allow, and that some node can hold. */
-function allowedRange(observation: Observation, containerName: string, name: ResourceName) {
+function allowedRange(observation: Observation, containerName: string, name: ResourceName): Range {
   const { autoscaler, pods, limitRanges, largestNode } = observation;
   const { minAllowed, maxAllowed, controlledValues } = policyOf(autoscaler, containerName);
-  const ranges = limitRanges.flatMap(({ spec }) => spec.limits.filter(({ type }) => type === 'Container'));
-  const ratioOf = ({ resources }: Container): number =>
-    (amountIn(resources?.limits, name) ?? 0) / (amountIn(resources?.requests, name) || Infinity);
-  // A LimitRange's maximum binds the limit, which grows with the request.
-  const scaled = controlledValues === 'RequestsOnly' || ranges.length === 0 ? [] : pods;
-  const ratio = Math.max(
-    1,
-    ...scaled.flatMap(({ spec }) => spec.containers.filter((one) => one.name === containerName).map(ratioOf)),
-  );
+  const lastTarget = amountIn(recommendationOf(autoscaler, containerName)?.target, name);
+  const scalesLimit = controlledValues !== 'RequestsOnly';
+  const { min, max } = admittedRequests(limitRanges, { pods, containerName, name, scalesLimit, lastTarget });
   return {
-    min: Math.max(amountIn(minAllowed, name) ?? 0, ...ranges.map(({ min }) => amountIn(min, name) ?? 0)),
-    max: Math.min(
-      largestNode[name] || Number.MAX_SAFE_INTEGER,
-      amountIn(maxAllowed, name) || Infinity,
-      ...ranges.map(({ max }) => (amountIn(max, name) ?? Infinity) / ratio),
-    ),
+    min: Math.max(min, amountIn(minAllowed, name) ?? 0),
+    max: Math.min(max, amountIn(maxAllowed, name) || Infinity, largestNode[name] || Number.MAX_SAFE_INTEGER),
   };
 }
 
