@@ -163,6 +163,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
     await apply(cluster, example('ResourceQuota'));
     await pollApi('the quota counts them', async () => typeof (await admitted({ limits: batch })) === 'object');
     t.match(await admitted({ limits: { ...batch, 'kubernetes.io/batch-cpu': '9000' } }), 'exceeded quota');
+    t.match(await admitted({ limits: { ...batch, 'kubernetes.io/batch-cpu': '500m' } }), 'counts millicores');
     t.match(await admitted({ requests: batch }), 'needs positive limits');
     t.match(
       await admitted({ limits: batch, requests: { 'kubernetes.io/batch-memory': '1' } }),

@@ -26,6 +26,10 @@ export const batchPolicy = {
         message: `each container of a batch pod needs positive limits of ${batchResources.cpu} and ${batchResources.memory}, and no other requests of them`,
       },
       {
+        expression: `${containers}.all(c, !c.?resources.?limits[?'${batchResources.cpu}'].orValue('').endsWith('m'))`,
+        message: `${batchResources.cpu} counts millicores: half a core is 500, not 500m`,
+      },
+      {
         expression: `!has(object.spec.resources) && !${requestsAnyOf("['cpu', 'memory']")}`,
         message: "a batch pod must not have requests or limits of cpu or memory, not even from a LimitRange's defaults",
       },
