@@ -114,6 +114,14 @@ t.test('compaction keeps a node that a pod needs, and leaves out what can never 
   t.match(result, { nodes: 1, usableNodes: 20, unschedulable: ['default/huge'], usage: [{ node: 'n7' }] });
 });
 
+t.test('compaction neither crowds out a pod that needs one node, nor counts it among the 0.2 %', async (t) => {
+  const nodes = several(4, (i) => node(`n${i}`, { pods: '1000' }));
+  const pinned = several(2, (i) => pod(`db${i}`, { cpu: '4', nodeSelector: { [hostname]: `n${i}` } }));
+  const urgent = several(8, (i) => pod(`p${i}`, { cpu: '1', priority: 1 }));
+  t.match(await compacted([...nodes, ...pinned, ...urgent], 'packing'), { nodes: 4, pending: { length: 0 } });
+  t.match(await compacted([...nodes, ...pinned, ...several(500, (i) => pod(`p${i}`))]), { nodes: 2 });
+});
+
 t.test('compaction honors affinity in any order, and ends when no number of nodes would do', async (t) => {
   const to = (app: string, topologyKey: string) => ({
     requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey, labelSelector: { matchLabels: { app } } }],

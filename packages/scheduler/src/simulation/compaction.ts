@@ -3,7 +3,8 @@
  * shortest prefix of the nodes on which the scheduler, starting from empty nodes, leaves at most 0.2 % of the pods pending. A cell
  * that is too small is cloned. The answer is the 90th percentile of 11 trials.
  *
- * Beyond the paper: a node that is the only choice of some pod comes first in every trial, and one that no pod can use is left out.
+ * Beyond the paper: a node that is the only choice of some pod is in every trial, and that pod is placed before others can take its
+ * room. A node that no pod can use is left out.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Node, type Pod, namedNodes } from '@flotilla/api';
@@ -63,13 +64,15 @@ export interface CompactionInput extends SchedulerSetup {
 /** `pending` and `usage` of the result are those of the trial at the 90th percentile. */
 export async function compact(input: CompactionInput): Promise<Compaction> {
   const { pack, randomness, signal } = input;
-  const { required, optional, pods, unschedulable } = survey(input);
+  const { required, optional, pods, pinned, unschedulable } = survey(input);
   const trials: (Trial & Packing)[] = [];
   for (let i = 0; i < trialCount; i++) {
     const cell = [...required, ...shuffled(optional, randomness)];
-    const queue = shuffled(pods, randomness).sort(byPriority);
+    const queue = shuffled(pods, randomness).sort(
+      (a, b) => Number(pinned.has(b)) - Number(pinned.has(a)) || byPriority(a, b),
+    );
     trials.push(
-      await trial(cell, queue, async (...args) => {
+      await trial({ cell, fewest: required.length }, queue, async (...args) => {
         await nextTurn(undefined, { signal });
         return pack(...args);
       }),
@@ -120,6 +123,7 @@ function survey(input: CompactionInput) {
   const machines = input.nodes.map((node) => ({ node, daemons: daemons.get(node.metadata.name) ?? [] }));
   const scheduler = new SimulatedScheduler(tableWith(machines), input);
   const required = new Set<Machine>();
+  const pinned = new Set<Pod>();
   const unused = new Set(machines);
   const [pods, unschedulable] = [[] as Pod[], [] as string[]];
   for (const pod of input.pods.filter((one) => !belongsToNode(one))) {
@@ -134,18 +138,26 @@ function survey(input: CompactionInput) {
       continue;
     }
     pods.push(pod);
-    if (!machines.some((other) => other !== first && allows(other))) required.add(first);
+    if (!machines.some((other) => other !== first && allows(other))) {
+      required.add(first);
+      pinned.add(pod);
+    }
     for (const machine of unused) if (allows(machine)) unused.delete(machine);
   }
   const optional = machines.filter((machine) => !required.has(machine) && !unused.has(machine));
-  return { required: [...required], optional, pods, unschedulable };
+  return { required: [...required], optional, pods, pinned, unschedulable };
 }
 
-async function trial(cell: readonly Machine[], pods: readonly Pod[], pack: Packer): Promise<Trial & Packing> {
+async function trial(
+  { cell, fewest }: { readonly cell: readonly Machine[]; readonly fewest: number },
+  pods: readonly Pod[],
+  pack: Packer,
+): Promise<Trial & Packing> {
   const first = (length: number): Machine[] => Array.from({ length }, (_, i) => machineAt(cell, i));
   const sumOfRequests = nodesForSum(cell, pods);
   let tolerated = Math.floor(pods.length * pendingShare);
-  let [tooFew, enough] = [0, sumOfRequests];
+  const neverEnough = Math.max(0, fewest - 1);
+  let [tooFew, enough] = [neverEnough, Math.max(fewest, sumOfRequests)];
   let best = await pack(first(enough), pods, tolerated);
   for (let pendingBefore = Infinity; best.pending.length > tolerated;) {
     // With the whole cell and a node for each pod, more clones may never help, as with one pod a zone.
@@ -153,7 +165,7 @@ async function trial(cell: readonly Machine[], pods: readonly Pod[], pack: Packe
     [tooFew, enough] = [enough, enough * 2];
     best = await pack(first(enough), pods, isAmple ? Infinity : tolerated);
     if (!isAmple) continue;
-    if (best.pending.length >= pendingBefore) [tooFew, tolerated] = [0, best.pending.length];
+    if (best.pending.length >= pendingBefore) [tooFew, tolerated] = [neverEnough, best.pending.length];
     pendingBefore = best.pending.length;
   }
   while (enough - tooFew > 1) {
