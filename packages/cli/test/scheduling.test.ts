@@ -214,3 +214,27 @@ t.test('a changed Deployment replaces its own pods, and its priority class decid
     evictions: [{ pod: 'default/there', node: 'a', afterwards: { outcome: 'gone' } }],
   });
 });
+
+t.test('a manifest without replicas keeps their number, and handwritten nodes get their defaults', async (t) => {
+  const running = ['w', 'x', 'y', 'z'].map(
+    (name) => `
+- apiVersion: v1
+  kind: Pod
+  metadata:
+    {name: ${name}, namespace: default, labels: {pod-template-hash: "1"},
+     ownerReferences: [{apiVersion: apps/v1, kind: ReplicaSet, name: web-1, uid: u, controller: true}]}
+  spec: {nodeName: b, containers: [{name: c}]}`,
+  );
+  const node = '- {apiVersion: v1, kind: Node, metadata: {name: c}, status: {capacity: {cpu: 1, pods: 9}}}';
+  const term = '{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}';
+  const affinity = `{podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [${term}]}}`;
+  const apart = manifest(1).replace('replicas: 1', '').replace('{containers', `{affinity: ${affinity}, containers`);
+  t.match(await simulated(t, apart, node + running.join('')), /^1 of 4 would wait\.$/m);
+});
+
+t.test('a misspelled kind and a malformed node are errors that name them', async (t) => {
+  const misspelled = `${manifest(1)}---${manifest(99).replace('Deployment', 'Deploymnet')}`;
+  await t.rejects(simulated(t, misspelled), /no matches for kind "Deploymnet"/);
+  const node = '- {apiVersion: v1, kind: Node, metadata: {name: c}, spec: {taints: none}}';
+  await t.rejects(simulated(t, manifest(1), node), /snapshot.yaml: Node c: .*taints/);
+});

@@ -7,15 +7,18 @@ import {
   type Pod,
   builtinKinds,
   controllerOf,
+  decodeObject,
   isFinished,
+  isTerminating,
   nodes,
+  parseApiVersion,
   persistentVolumeClaims,
   persistentVolumes,
   pods,
 } from '@flotilla/api';
 import { createMemoryServer, keyOf } from '@flotilla/api-client';
 import { foreseeingKinds } from '@flotilla/apiserver';
-import { OperatingError, seededRandomness } from '@flotilla/base';
+import { OperatingError, isRecord, messageOf, seededRandomness } from '@flotilla/base';
 import {
   type Change,
   type ClusterSnapshot,
@@ -43,9 +46,12 @@ export interface SimulateOptions {
 
 export async function simulationText(options: SimulateOptions): Promise<string> {
   const { source, filename, namespace, questions, configFile, output, signal } = options;
-  const coming = filename === undefined ? [] : await defaulted(filename, namespace);
   const there = 'file' in source ? objectsOf(source.file) : await objectsIn(source.kubeconfig, signal);
+  const coming = filename === undefined ? [] : await defaulted(filename, namespace, there);
   const snapshot = snapshotWith(there, coming);
+  if ('file' in source && snapshot.caches.get(nodes.plural)?.size === 0) {
+    throw new OperatingError('MANIFEST_INVALID', `${source.file} has no nodes`);
+  }
   const change = await changeOf(coming, there, snapshot);
   if (!change && questions.length === 0) {
     throw new OperatingError('MANIFEST_INVALID', `${filename} has no pods and nothing that makes pods`);
@@ -114,9 +120,24 @@ function snapshotWith(there: readonly KubeObject[], coming: readonly KubeObject[
   return snapshotOf([...volumes, ...ofKinds(nodes), ...there, ...coming.filter((object) => !apart.has(object))]);
 }
 
+/** Nodes and pods may be written by hand, so they are checked and get their defaults. */
 const objectsOf = (file: string): readonly KubeObject[] =>
-  // The snapshot holds what an API server gave out.
-  readManifests(file).map(({ object }) => object as unknown as KubeObject);
+  readManifests(file).map(({ apiVersion, kind, name, object }) => {
+    try {
+      if (apiVersion === 'v1' && kind === nodes.kind) return nodeOf(object);
+      if (apiVersion === 'v1' && kind === pods.kind) return pods.resource.defaults(decodeObject(pods, object).object);
+      return object as unknown as KubeObject;
+    } catch (cause) {
+      throw new OperatingError('MANIFEST_INVALID', `${file}: ${kind} ${name}: ${messageOf(cause)}`, { cause });
+    }
+  });
+
+/** Without the label that a kubelet would set, anti-affinity would not keep pods apart. */
+function nodeOf(written: unknown): Node {
+  const node = nodes.resource.defaults(decodeObject(nodes, written).object) as Node;
+  const labels = { 'kubernetes.io/hostname': node.metadata.name, ...node.metadata.labels };
+  return { ...node, metadata: { ...node.metadata, labels } };
+}
 
 const objectsIn = (kubeconfig: string, signal: AbortSignal): Promise<readonly KubeObject[]> =>
   withClient(kubeconfig, async (client) => {
@@ -126,14 +147,31 @@ const objectsIn = (kubeconfig: string, signal: AbortSignal): Promise<readonly Ku
   });
 
 /** The objects of a manifest as an API server would store them, with all defaults. @throws ApiError for invalid ones */
-async function defaulted(file: string, fallback: string): Promise<readonly KubeObject[]> {
+async function defaulted(file: string, fallback: string, there: readonly KubeObject[]): Promise<readonly KubeObject[]> {
   const client = createMemoryServer().client();
   return Promise.all(
     readManifests(file).flatMap(({ apiVersion, kind: type, namespace = fallback, object }) => {
       const kind = builtinKinds.byType({ apiVersion, kind: type });
+      const { group } = parseApiVersion(apiVersion);
+      if (!kind && builtinKinds.kinds.some((one) => one.group === group)) {
+        throw new OperatingError(
+          'MANIFEST_INVALID',
+          `${file}: no matches for kind "${type}" in version "${apiVersion}"`,
+        );
+      }
       if (!kind) return [];
       const metadata = { ...(object['metadata'] as KubeObject['metadata']), ...(kind.namespaced && { namespace }) };
-      return [client.resource(kind).create({ ...object, apiVersion, kind: type, metadata } as KubeObject)];
+      return [client.resource(kind).create(withReplicas({ ...object, apiVersion, kind: type, metadata }, there))];
     }),
   );
+}
+
+const scaledKinds = ['Deployment', 'StatefulSet', 'ReplicaSet', 'ReplicationController'];
+
+/** A manifest that leaves `replicas` to an autoscaler does not scale its workload to the default of 1. */
+function withReplicas(object: KubeObject & { readonly spec?: unknown }, there: readonly KubeObject[]): typeof object {
+  if (!scaledKinds.includes(object.kind) || !isRecord(object.spec)) return object;
+  const all = there.filter((one): one is Pod => one.kind === pods.kind);
+  const replicas = all.filter((pod) => isPodOf(object, pod) && !isFinished(pod) && !isTerminating(pod)).length;
+  return replicas === 0 ? object : { ...object, spec: { replicas, ...object.spec } };
 }

@@ -59,8 +59,7 @@ export async function workloadPods(object: KubeObject, { nodes, objects }: Clust
   const prefix = `${owner}-${hash.slice(0, 5)}`;
   if (object.kind === 'DaemonSet') {
     const set = { ...object, spec: { ...spec, template } } as DaemonSet;
-    // A snapshot that was written by hand may have nodes without a spec.
-    const served = nodes.filter((node) => eligibilityOf(set, { ...node, spec: { ...node.spec } }).shouldRun);
+    const served = nodes.filter((node) => eligibilityOf(set, node).shouldRun);
     const podOn = ({ metadata: { name } }: Node): Pod =>
       daemonPod(set, { name: `${prefix}-${name}`, node: name, hash });
     return { pods: served.map((node) => coming(podOn(node))), further: undefined };
