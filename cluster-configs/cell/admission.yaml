@@ -10,3 +10,5 @@ plugins:
         - resource: pods
           matchScopes:
             - { scopeName: PriorityClass, operator: In, values: [monitoring, production, batch] }
+            # These preempt production.
+            - { scopeName: PriorityClass, operator: In, values: [system-cluster-critical, system-node-critical] }

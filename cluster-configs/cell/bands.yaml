@@ -54,3 +54,12 @@ spec:
     requests.kubernetes.io/batch-memory: 32Gi
   scopeSelector:
     matchExpressions: [{ scopeName: PriorityClass, operator: In, values: [batch] }]
+---
+apiVersion: v1
+kind: ResourceQuota
+metadata: { name: system-critical, namespace: kube-system }
+spec:
+  hard: { pods: 1M }
+  scopeSelector:
+    matchExpressions:
+      - { scopeName: PriorityClass, operator: In, values: [system-cluster-critical, system-node-critical] }

@@ -94,10 +94,10 @@ await t.test('the cell', { skip: missingTools('kubectl', 'etcdctl') }, async (t)
   await t.test('production preempts the lowest band first, and nobody preempts production', async (t) => {
     const node = startSimulatedNodes({ client: api, count: 1, namePrefix: 'full-', cpu: '1500m' });
     t.teardown(() => node.close());
-    const create = (name: string, priorityClassName: string, cpu = '500m'): Promise<Pod> => {
+    const create = (name: string, priorityClassName: string, cpu = '500m', namespace = 'default'): Promise<Pod> => {
       const containers = [{ name: 'main', image: 'none', resources: { requests: { cpu, memory: '1Mi' } } }];
       const spec = { priorityClassName, containers, nodeSelector: { 'kubernetes.io/hostname': 'full-0' } };
-      const metadata = { name, namespace: 'default', labels: { app: 'bands' } };
+      const metadata = { name, namespace, labels: { app: 'bands' } };
       return api.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
     };
     const untilOnly = (...names: readonly string[]): Promise<void> =>
@@ -125,7 +125,9 @@ await t.test('the cell', { skip: missingTools('kubectl', 'etcdctl') }, async (t)
     await create('monitor', 'monitoring');
     t.match(await rejectionOf('monitor'), /No preemption victims found/);
     await t.rejects(create('greedy', 'production', '4'), /exceeded quota: production/);
-    await kubectlOutput(cluster, 'delete', 'pods', '-l', 'app=bands', '--force');
+    await t.rejects(create('impostor', 'system-cluster-critical'), /insufficient quota/);
+    await t.resolves(create('agent', 'system-node-critical', '0', 'kube-system'));
+    await kubectlOutput(cluster, 'delete', 'pods', '-A', '-l', 'app=bands', '--force');
     await node.close();
     await api.resource(nodes).delete({ name: 'full-0' });
   });
