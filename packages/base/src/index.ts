@@ -4,7 +4,7 @@ export { type AsyncQueue, createAsyncQueue } from './async/async-queue.ts';
 export { type Backoff, type BackoffOptions, createBackoff } from './async/backoff.ts';
 export { type EndStep, allEnded, endAfter, endAll } from './async/end-all.ts';
 export { type Running, type TaskGroup, createTaskGroup } from './async/task-group.ts';
-export { atTurnEnd, behindPromises, createTurnQueue, withoutBatching } from './async/turn-end.ts';
+export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
 export { type BoundedMap, createBoundedMap } from './cache/bounded-map.ts';
 export { type TtlCache, type TtlCacheOptions, createTtlCache } from './cache/ttl-cache.ts';

@@ -3,7 +3,22 @@
  * and one change may go to thousands of sockets. So each turn of the event loop wakes only some of the watchers.
  * Requests are served in between, and their changes join the batches of the watchers that still wait.
  */
-import { createTurnQueue } from '@flotilla/base';
+import { atTurnEnd } from '@flotilla/base';
 
-/** 16 writes take about a millisecond. */
-export const queueWake = createTurnQueue({ leastPerTurn: 16, sharePerTurn: 1 / 8 });
+/** So many writes take about a millisecond. */
+const leastPerTurn = 16;
+/** A long queue moves faster, so that a server whose turns are slow still reaches every watcher soon. */
+const sharePerTurn = 1 / 8;
+
+const waiting: (() => void)[] = [];
+
+/** Calls back at the end of a turn, after all that were queued before. */
+export function queueWake(wake: () => void): void {
+  if (waiting.push(wake) === 1) atTurnEnd(wakeSome);
+}
+
+function wakeSome(): void {
+  const due = waiting.splice(0, Math.max(leastPerTurn, waiting.length * sharePerTurn));
+  if (waiting.length > 0) atTurnEnd(wakeSome);
+  for (const wake of due) wake();
+}

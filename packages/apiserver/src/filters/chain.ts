@@ -8,7 +8,7 @@
  * What differs between the protocols is behind `CallHead` and `RequestResolver`.
  */
 import type { Status } from '@flotilla/api';
-import { type Clock, createTurnQueue } from '@flotilla/base';
+import type { Clock } from '@flotilla/base';
 import type { Tally } from '@flotilla/base/metrics';
 import type { DistinctHeaders } from '@flotilla/wire';
 import type { AuditedCall, AuditedRequest, Auditor } from '../audit/auditor.ts';
@@ -17,6 +17,7 @@ import type { Credentials } from '../authentication/credentials.ts';
 import { authorize } from '../authorization/authorize.ts';
 import type { Authorizer } from '../authorization/authorizer.ts';
 import type { FlowControl } from '../flow-control/flow-control.ts';
+import { paceNodeRequest } from '../flow-control/pacing.ts';
 import type { Seat } from '../flow-control/seat.ts';
 import type { RequestInfo } from '../request/attributes.ts';
 import { type Requester, type User, nodeNameOf } from '../request/user.ts';
@@ -32,9 +33,6 @@ export interface Filters {
   readonly metrics: RequestMetrics;
   readonly clock: Clock;
 }
-
-/** Seats limit concurrency, but all requests share one thread: a wave of requests from all nodes must not fill one turn. */
-const queueNodeRequest = createTurnQueue({ leastPerTurn: 8, sharePerTurn: 1 / 64 });
 
 /** The facts about a call that come from its connection and headers. */
 export interface CallHead {
@@ -172,7 +170,7 @@ export class FilteredRequest<Info extends RequestInfo> {
     const impersonator = user === caller ? undefined : caller;
     if (impersonator) audited?.impersonated(user);
     if (!info.isLongRunning && info.width > 0 && !call.seat) await call.takeSeat(user, info);
-    if (nodeNameOf(user) !== undefined) await new Promise<void>(queueNodeRequest);
+    if (nodeNameOf(user) !== undefined) await paceNodeRequest();
     return { user, impersonator, info, audited };
   }
 

@@ -18,7 +18,7 @@ import {
   listenForUpgrades,
   oneHandshake,
 } from '@flotilla/wire';
-import { paceHandshakes } from '../flow-control/handshakes.ts';
+import { paceHandshakes } from '../flow-control/pacing.ts';
 import { connectionsTakenOver } from '../http/upgrade.ts';
 import { streamsOverWebSockets } from './websocket.ts';
 

@@ -48,22 +48,3 @@ function endNow(): void {
   behind = undefined;
   for (const callback of callbacks) callback();
 }
-
-export interface TurnQueueOptions {
-  readonly leastPerTurn: number;
-  /** The fraction of a long queue that runs in one turn, so that it also drains when turns are slow. */
-  readonly sharePerTurn: number;
-}
-
-/** Returns a function that queues a callback. Only some run at the end of each turn, in order, so that I/O is served in between. */
-export function createTurnQueue({ leastPerTurn, sharePerTurn }: TurnQueueOptions): (callback: () => void) => void {
-  const waiting: (() => void)[] = [];
-  const runSome = (): void => {
-    const due = waiting.splice(0, Math.max(leastPerTurn, waiting.length * sharePerTurn));
-    if (waiting.length > 0) atTurnEnd(runSome);
-    for (const callback of due) callback();
-  };
-  return (callback) => {
-    if (waiting.push(callback) === 1) atTurnEnd(runSome);
-  };
-}

@@ -1,9 +1,9 @@
-/** The order in which waiting connections get their handshake. Streams stand in for sockets, so that all arrive in one turn. */
+/** The order in which handshakes and the requests of nodes begin. Streams stand in for sockets, so that all arrive in one turn. */
 import { createServer } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
-import { paceHandshakes } from '../../dist/flow-control/handshakes.js';
+import { paceHandshakes, paceNodeRequest } from '../../dist/flow-control/pacing.js';
 
 t.test('one handshake begins per turn, kinds of clients take turns, and one that has left gets none', async (t) => {
   const begun: string[] = [];
@@ -16,7 +16,15 @@ t.test('one handshake begins per turn, kinds of clients take turns, and one that
     server.emit('connection', socket);
   }
   const counts = new Set([0]);
-  for (; !begun.includes('node-4'); await turn()) counts.add(begun.length);
-  t.strictSame(begun, ['node-1', 'kubectl', 'node-2', 'node-4']);
+  for (; !begun.includes('node-1'); await turn()) counts.add(begun.length);
+  t.strictSame(begun, ['node-4', 'kubectl', 'node-2', 'node-1']);
   t.strictSame([...counts], [0, 1, 2, 3]);
+});
+
+t.test('a wave of requests from nodes is spread over many turns', async (t) => {
+  let begun = 0;
+  const wave = Array.from({ length: 100 }, () => paceNodeRequest().then(() => begun++));
+  await turn();
+  t.equal(begun, 8);
+  t.strictSame(await Promise.all(wave), [...wave.keys()]);
 });
