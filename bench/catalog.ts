@@ -13,6 +13,7 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   namespace: () => import('./controllers/namespace.ts'),
   'idle-controllers': () => import('./controllers/idle.ts'),
   'hand-over': () => import('./controllers/hand-over.ts'),
+  'recovery-storm': () => import('./controllers/recovery-storm.ts'),
   pods: () => import('./pods.ts'),
   'full-node': () => import('./full-node.ts'),
   services: () => import('./services.ts'),
