@@ -238,6 +238,7 @@ export { parseLabelSelector } from './selector/parse-label-selector.ts';
 export { namedNodes, requiredNodeMatcher, selectorMatcher, termMatcher } from './scheduling/node-selector.ts';
 export type { NodeMatcher } from './scheduling/node-selector.ts';
 export { tolerates } from './scheduling/toleration.ts';
+export { type Readiness, readinessOf } from './readiness.ts';
 export { queryFlag } from './query-flag.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
 export { byVersion, isStorageVersion, servedColumns, servedSubresources, servesVerb } from './served-version.ts';

@@ -27,7 +27,7 @@ export { syncDirectory } from './disk/sync-directory.ts';
 export { OperatingError, codeOf, markHandled, messageOf } from './errors.ts';
 export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';
-export { type JsonObject, isRecord } from './is-record.ts';
+export { type JsonObject, isRecord, listOf, textOf } from './is-record.ts';
 export { type BudgetLease, connectionBudget, createConnectionBudget } from './net/connection-budget.ts';
 export {
   type Dial,
@@ -37,6 +37,7 @@ export {
   type Suspects,
   dialRemote,
   dialTcp,
+  isHostAndPort,
   remoteAddressesOf,
   ownNetwork,
   underHttps,

@@ -1,5 +1,4 @@
-/** The parts that the `flotilla` command shares with the test cluster: untyped requests, discovery, and readiness rules. README.md lists the other entry points. */
+/** The parts that the `flotilla` command shares with the test cluster: untyped requests and discovery. README.md lists the other entry points. */
 export { type KubeConnection, connectionTo, openKubeConnection, successful } from './kube/connection.ts';
 export { type ApiResource, discoverResources, findKind, findResource, resourcePath } from './kube/discovery.ts';
 export { type Fields, listOf, textOf } from './kube/fields.ts';
-export { readinessOf } from './kube/readiness.ts';

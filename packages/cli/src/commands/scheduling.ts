@@ -1,5 +1,5 @@
 /** `flotilla why`: the scheduler's own code, asked about one pod of a cluster. */
-import { type Pod, events, pods } from '@flotilla/api';
+import { type Pod, events, pods, readinessOf } from '@flotilla/api';
 import { type ApiClient, keyOf } from '@flotilla/api-client';
 import {
   type NodeExplanation,
@@ -11,7 +11,6 @@ import {
   readSnapshot,
   tableOf,
 } from '@flotilla/scheduler';
-import { readinessOf } from '@flotilla/sdk';
 import { textTable } from '../terminal/text-table.ts';
 import { withClient } from './with-client.ts';
 

@@ -1,12 +1,12 @@
 /** One namespace of a test cluster, with the methods that tests need. */
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers/promises';
+import { type Readiness, readinessOf } from '@flotilla/api/readiness';
 import { OperatingError, isRecord } from '@flotilla/base';
 import { discoverResources, findKind, findResource, resourcePath } from '../kube/discovery.ts';
 import { type Fields, listOf, textOf } from '../kube/fields.ts';
 import { type KubeConnection, successful } from '../kube/connection.ts';
 import { type Manifest, parseManifests, readManifests } from '../kube/manifests.ts';
-import { type Readiness, readinessOf } from '../kube/readiness.ts';
 import type { ReadyOptions, Scope } from './api.ts';
 
 // A test may fake timers and clocks, so these are captured when the module loads.

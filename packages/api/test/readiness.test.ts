@@ -1,4 +1,4 @@
-import { readinessOf } from '@flotilla/sdk';
+import { readinessOf } from '@flotilla/api';
 import t from 'tap';
 
 const deployment = (status: object): Readonly<Record<string, unknown>> => ({

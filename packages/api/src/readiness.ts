@@ -1,6 +1,5 @@
 /** Whether an object is ready, as `kubectl rollout status` and `kubectl wait` see it, and if not, why. Pure. */
-import { isRecord } from '@flotilla/base';
-import { type Fields, listOf, textOf } from './fields.ts';
+import { type JsonObject, isRecord, listOf, textOf } from '@flotilla/base';
 
 export type Readiness =
   | { readonly state: 'ready' }
@@ -12,7 +11,7 @@ const ready: Readiness = { state: 'ready' };
 const waiting = (why: string): Readiness => ({ state: 'waiting', why });
 
 /** The rule of each kind, by the kind's name. Any other kind is ready when its condition `Ready` or `Available` says so, or when it has neither. */
-const rules: Readonly<Record<string, (object: Fields) => Readiness>> = {
+const rules: Readonly<Record<string, (object: JsonObject) => Readiness>> = {
   Deployment: (object) => replicas(object, { updated: 'updatedReplicas', available: 'availableReplicas' }),
   StatefulSet: (object) => replicas(object, { updated: 'updatedReplicas', available: 'readyReplicas' }),
   ReplicaSet: (object) => replicas(object, { available: 'availableReplicas' }),
@@ -25,7 +24,7 @@ const rules: Readonly<Record<string, (object: Fields) => Readiness>> = {
   CustomResourceDefinition: (object) => condition(object, 'Established'),
 };
 
-export function readinessOf(object: Fields): Readiness {
+export function readinessOf(object: JsonObject): Readiness {
   const generation = numberOf(part(object, 'metadata')['generation']);
   const observed = part(object, 'status')['observedGeneration'];
   if (typeof observed === 'number' && observed < generation)
@@ -42,7 +41,7 @@ interface ReplicaFields {
   readonly available: string;
 }
 
-function replicas(object: Fields, fields: ReplicaFields): Readiness {
+function replicas(object: JsonObject, fields: ReplicaFields): Readiness {
   const status = part(object, 'status');
   const wanted = numberOf(part(object, 'spec')['replicas'] ?? 1);
   // Without `observedGeneration`, no controller has seen the object yet.
@@ -58,7 +57,7 @@ function replicas(object: Fields, fields: ReplicaFields): Readiness {
   return surplus > 0 ? waiting(`${surplus} old replicas have not ended`) : ready;
 }
 
-function daemonSet(object: Fields): Readiness {
+function daemonSet(object: JsonObject): Readiness {
   const status = part(object, 'status');
   if (status['observedGeneration'] === undefined) return waiting('no controller has seen it yet');
   const wanted = numberOf(status['desiredNumberScheduled']);
@@ -66,7 +65,7 @@ function daemonSet(object: Fields): Readiness {
   return available < wanted ? waiting(`it is available on ${available} of ${wanted} nodes`) : ready;
 }
 
-function job(object: Fields): Readiness {
+function job(object: JsonObject): Readiness {
   const failed = conditionOf(object, 'Failed');
   if (failed?.['status'] === 'True') return { state: 'failed', why: textOf(failed['message']) };
   if (conditionOf(object, 'Complete')?.['status'] === 'True') return ready;
@@ -74,7 +73,7 @@ function job(object: Fields): Readiness {
   return waiting(`${succeeded} of ${numberOf(part(object, 'spec')['completions'] ?? 1)} completions`);
 }
 
-function pod(object: Fields): Readiness {
+function pod(object: JsonObject): Readiness {
   const status = part(object, 'status');
   if (status['phase'] === 'Succeeded' || conditionOf(object, 'Ready')?.['status'] === 'True') return ready;
   const why = podTrouble(object) ?? `it is ${textOf(status['phase'])}`;
@@ -82,7 +81,7 @@ function pod(object: Fields): Readiness {
 }
 
 /** Returns the reason why a pod does not run: the scheduler's sentence, or the one of a waiting container. */
-function podTrouble(object: Fields): string | undefined {
+function podTrouble(object: JsonObject): string | undefined {
   const scheduled = conditionOf(object, 'PodScheduled');
   if (scheduled?.['status'] === 'False') return `unschedulable: ${textOf(scheduled['message'])}`;
   const status = part(object, 'status');
@@ -97,23 +96,23 @@ function podTrouble(object: Fields): string | undefined {
   return message === '' ? undefined : message;
 }
 
-function phase(object: Fields, wanted: string): Readiness {
+function phase(object: JsonObject, wanted: string): Readiness {
   const found = textOf(part(object, 'status')['phase']);
   return found === wanted ? ready : waiting(`it is ${found === '' ? 'new' : found}`);
 }
 
-function condition(object: Fields, type: string): Readiness {
+function condition(object: JsonObject, type: string): Readiness {
   const found = conditionOf(object, type);
   if (found?.['status'] === 'True') return ready;
   const details = [textOf(found?.['reason']), textOf(found?.['message'])].filter((text) => text !== '');
   return waiting([`it is not ${type}`, ...details].join(': '));
 }
 
-function conditionOf(object: Fields, type: string): Fields | undefined {
+function conditionOf(object: JsonObject, type: string): JsonObject | undefined {
   return listOf(part(object, 'status')['conditions']).find((one) => one['type'] === type);
 }
 
-function part(object: Fields, name: string): Fields {
+function part(object: JsonObject, name: string): JsonObject {
   const value = object[name];
   return isRecord(value) ? value : {};
 }
