@@ -83,11 +83,13 @@ export interface ProgramResult {
   readonly stderr: string;
 }
 
-export interface RunOptions extends Pick<CommandOptions, 'env' | 'cgroupFiles'> {
+export interface RunOptions extends Pick<CommandOptions, 'cwd' | 'env' | 'cgroupFiles'> {
   /** Default: none. */
   readonly input?: string;
   /** The program is killed after this long. Default: no limit. */
   readonly timeoutMs?: number;
+  /** Kills the program. */
+  readonly signal?: AbortSignal;
 }
 
 /** The program is killed if it writes more than this to one stream. */
@@ -96,7 +98,7 @@ const outputMaxBytes = 64 << 20;
 /** Runs a program to completion, whatever its exit code. Rejects with Node's error if it cannot be started. */
 export async function runProgram(
   [file = '', ...args]: readonly string[],
-  { input, timeoutMs, ...options }: RunOptions = {},
+  { input, timeoutMs, signal, ...options }: RunOptions = {},
 ): Promise<ProgramResult> {
   const stdin = input === undefined ? 'ignore' : 'pipe';
   const child = spawn(file, args, { ...options, stdio: [stdin, 'pipe', 'pipe'] });
@@ -113,9 +115,14 @@ export async function runProgram(
     return chunks;
   });
   const timer = timeoutMs === undefined ? undefined : setTimeout(kill, timeoutMs);
+  signal?.addEventListener('abort', kill);
+  if (signal?.aborted) kill();
   // A program may exit without reading its input; its exit code tells how it went.
   child.stdin?.on('error', () => child.stdin?.destroy()).end(input);
-  await once(child, 'close').finally(() => clearTimeout(timer));
+  await once(child, 'close').finally(() => {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', kill);
+  });
   return { code: child.exitCode, stdout: Buffer.concat(stdout).toString(), stderr: Buffer.concat(stderr).toString() };
 }
 
