@@ -12,6 +12,10 @@ export interface DialTarget {
   readonly port: number;
 }
 
+export function isHostAndPort(address: string): boolean {
+  return /^[\w.:[\]-]+:\d+$/.test(address) && URL.canParse(`https://${address}`);
+}
+
 export interface DialOptions {
   /** Aborts the attempt. An established connection is not affected. */
   readonly signal?: AbortSignal;

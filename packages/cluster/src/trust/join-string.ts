@@ -4,7 +4,7 @@
  *
  *     flotilla-worker:abcdef.0123456789abcdef@10.0.0.1:6443,10.0.0.2:6443/sha256:9f86…
  */
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, isHostAndPort } from '@flotilla/base';
 
 export type MachineRole = 'server' | 'worker';
 
@@ -32,8 +32,4 @@ export function parseJoinString(text: string): JoinString {
   const message =
     'this is not a join string, or it is incomplete: run `flotilla token create` on a server, and copy all that it prints';
   throw new OperatingError('INVALID_JOIN_STRING', message);
-}
-
-function isHostAndPort(address: string): boolean {
-  return /^[\w.:[\]-]+:\d+$/.test(address) && URL.canParse(`https://${address}`);
 }
