@@ -1,0 +1,56 @@
+/** The child's side of deploying. It removes work only when it is told to: never because the parent, or a release, is gone. */
+import { once } from 'node:events';
+import { apiVersionOf, secrets } from '@flotilla/api';
+import { type ApiClient, discoverResources, nameKey, nameOfKey, unlessNotFound } from '@flotilla/api-client';
+import { createTaskGroup } from '@flotilla/base';
+import { feedOf, feedText } from '../kinds/feed.ts';
+import { descriptionDriver, isRemovable, managedLabel } from './descriptions.ts';
+import { digestLabel, helmDriver } from './helm-releases.ts';
+import { type HelmAccess, withHelm } from './helm.ts';
+import { type DeployerContext, followReleases } from './releases.ts';
+
+export interface DeployerOptions extends Omit<DeployerContext, 'group'>, HelmAccess {
+  readonly signal: AbortSignal;
+}
+
+/** Runs until the signal is aborted. */
+export async function runDeployer(options: DeployerOptions): Promise<void> {
+  const { signal } = options;
+  const context = { ...options, group: createTaskGroup() };
+  try {
+    followReleases(context, descriptionDriver(context));
+    followReleases(context, helmDriver(context, options));
+    if (!signal.aborted) await Promise.race([context.group.stopped, once(signal, 'abort')]);
+  } finally {
+    await context.group.close();
+  }
+}
+
+/** Removes all that an agent has created, without the parent. Stop the agent first. @returns what was removed, for people */
+export async function removeDeployedWork(
+  options: HelmAccess & { readonly child: ApiClient; readonly signal: AbortSignal },
+): Promise<string[]> {
+  const { child, signal } = options;
+  const removed: string[] = [];
+  for (const type of (await discoverResources(child, { signal })).resources) {
+    if (!type.verbs.includes('list') || !type.verbs.includes('delete')) continue;
+    const { items } = await child.resource(type).list({ labelSelector: managedLabel, signal });
+    for (const object of items
+      .map((item) => ({ ...item, apiVersion: apiVersionOf(type), kind: type.kind }))
+      .filter(isRemovable)) {
+      await unlessNotFound(
+        child.resource(type).delete(object.metadata, { propagationPolicy: 'Background' }, { signal }),
+      );
+      removed.push(feedText(feedOf(object)));
+    }
+  }
+  const records = await child.resource(secrets).list({ labelSelector: `owner=helm,name,${digestLabel}`, signal });
+  for (const key of new Set(
+    records.items.map(({ metadata: { namespace, labels } }) => nameKey({ namespace, name: labels?.['name'] ?? '' })),
+  )) {
+    const { namespace, name } = nameOfKey(key);
+    await withHelm(options, signal, (helm) => helm.run(['uninstall', name, `--namespace=${namespace}`]));
+    removed.push(`Helm release ${key}`);
+  }
+  return removed;
+}

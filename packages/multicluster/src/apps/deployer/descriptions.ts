@@ -1,0 +1,157 @@
+/** Deploys Descriptions. Each deployed kind is watched in the child, so drift and health are noticed without polling. */
+import { type KubeObject, type Node, type Pod, apiVersionOf, nodes, pods } from '@flotilla/api';
+import {
+  type ResourceType,
+  createInformer,
+  createWorkQueue,
+  unlessNotFound,
+  withoutManagedFields,
+} from '@flotilla/api-client';
+import { isRecord } from '@flotilla/base';
+import { type Feed, digestOf, feedId, feedOf, feedText, groupKindOf } from '../kinds/feed.ts';
+import {
+  type Description,
+  type ReleaseStatus,
+  type Workload,
+  descriptions,
+  replicaCounters,
+} from '../kinds/objects.ts';
+import { capacityFor } from './capacity.ts';
+import { applyOver, autoscalerOf, fingerprintOf, healthOf, runsOnce, typeFinder } from './child-objects.ts';
+import type { DeployerContext, Driver } from './releases.ts';
+
+/** `created`, or `adopted` for an object that was there before. */
+export const managedLabel = 'multicluster.flotilla.dev/managed';
+const fieldManager = 'flotilla-multicluster';
+/** Bounds the rate of a fight with another controller. */
+const driftDelayMs = 500;
+const predictionPeriodMs = 15_000;
+
+/** Deleting a Namespace or a definition would delete the objects of others with it. Controllers copy labels to their dependents. */
+export function isRemovable(live: KubeObject): boolean {
+  const holdsOthers = ['/Namespace', 'apiextensions.k8s.io/CustomResourceDefinition'].includes(groupKindOf(live));
+  return !holdsOthers && live.metadata.labels?.[managedLabel] === 'created' && isApplied(live);
+}
+
+const isApplied = ({ metadata }: KubeObject): boolean =>
+  metadata.managedFields?.some(({ manager }) => manager === fieldManager) ?? false;
+
+export function descriptionDriver(context: DeployerContext): Driver<Description> {
+  const { child, clock, logger, group } = context;
+  const queue = createWorkQueue({ clock, backoff: { initialMs: 100, maxMs: 10_000 } });
+  const findType = typeFinder(child, clock);
+  const applied = new Map<
+    string,
+    { readonly content: string; readonly fingerprint: string; readonly origin: string }
+  >();
+  const watched = new Set<string>();
+  let predict: ReturnType<typeof startPredictor> | undefined;
+  const contentOf = ({ spec }: Description): string => digestOf([spec.raw, spec.replicas]);
+
+  const watch = (type: ResourceType): void => {
+    const names = { apiVersion: apiVersionOf(type), kind: type.kind };
+    const key = `${names.apiVersion}/${type.kind}`;
+    if (watched.has(key)) return;
+    const transform = ({ metadata: { namespace, name, uid, resourceVersion } }: KubeObject) => ({
+      ...names,
+      metadata: { namespace, name, uid, resourceVersion },
+    });
+    const informer = createInformer(child, type, { labelSelector: managedLabel, transform, clock, logger });
+    const changed = (object: KubeObject): void => queue.addAfter(feedId(feedOf(object)), driftDelayMs);
+    informer.onChange({ added: changed, updated: changed, deleted: changed });
+    informer.start(group);
+    watched.add(key);
+  };
+
+  const resourceOf = async (feed: Feed) => {
+    const type = await findType(feed);
+    // Otherwise a feed could claim a tenant's namespace, and reach a cluster-scoped object.
+    return type?.namespaced === Boolean(feed.namespace) ? child.resource(type) : undefined;
+  };
+
+  return {
+    type: descriptions,
+    queue,
+    failedPhase: 'Failure',
+    targetOf: ({ spec }) => feedId(spec.feed),
+    contentOf,
+    forget: (target) => applied.delete(target),
+
+    async deploy(description, signal, last) {
+      const { feed } = description.spec;
+      const resource = await resourceOf(feed);
+      if (!resource)
+        throw new Error(
+          `the cluster serves no ${feed.namespace ? 'namespaced' : 'cluster-scoped'} kind ${feed.kind} in ${feed.apiVersion}`,
+        );
+      let live = await unlessNotFound(resource.get(feed, { signal }));
+      if (!live && runsOnce(feed) && last?.phase === 'Success')
+        return {
+          status: last.state === 'waiting' ? { phase: 'Success', state: 'ready', reason: 'it was deleted' } : last,
+        };
+      const [content, before] = [contentOf(description), applied.get(feedId(feed))];
+      if (!live || before?.content !== content || before.fingerprint !== fingerprintOf(live)) {
+        const origin = live ? (live.metadata.labels?.[managedLabel] ?? before?.origin ?? 'adopted') : 'created';
+        live = await applyOver(resource, objectIn(description, origin), live, { fieldManager, signal });
+        applied.set(feedId(feed), { content, origin, fingerprint: fingerprintOf(live) });
+        // The watch misses an object that is deleted before its first list.
+        queue.addAfter(feedId(feed), driftDelayMs);
+      }
+      watch(resource.type);
+      if (!description.spec.predict) return { status: statusOf(live) };
+      predict ??= startPredictor(context);
+      return {
+        status: { ...statusOf(live), capacity: await predict(live, signal) },
+        requeueAfterMs: predictionPeriodMs,
+      };
+    },
+
+    async remove({ spec: { feed } }, signal) {
+      const resource = await resourceOf(feed);
+      const live = resource && (await unlessNotFound(resource.get(feed, { signal })));
+      if (!live || !isRemovable(live)) return;
+      await unlessNotFound(
+        resource.delete(
+          feed,
+          { preconditions: { uid: live.metadata.uid }, propagationPolicy: 'Background' },
+          { signal },
+        ),
+      );
+    },
+  };
+}
+
+function objectIn({ spec: { feed, raw, replicas } }: Description, origin: string): Workload {
+  const object = JSON.parse(Buffer.from(raw[0], 'base64').toString()) as Workload;
+  if (feedId(feedOf(object)) !== feedId(feed)) throw new Error(`spec.raw is not ${feedText(feed)}`);
+  const metadata = { ...object.metadata, labels: { ...object.metadata.labels, [managedLabel]: origin } };
+  return { ...object, metadata, ...(replicas !== undefined && { spec: { ...object.spec, replicas } }) };
+}
+
+function statusOf(live: KubeObject): ReleaseStatus {
+  const [health, autoscaler] = [healthOf(live), autoscalerOf(live)];
+  const status = 'status' in live && isRecord(live.status) ? live.status : {};
+  const counts = replicaCounters.flatMap((name) =>
+    Number.isInteger(status[name]) ? [[name, Number(status[name])] as const] : [],
+  );
+  return {
+    phase: 'Success',
+    state: health.state,
+    reason: 'why' in health ? health.why : autoscaler && `replicas are left to ${autoscaler}`,
+    manifestStatuses: [{ ...feedOf(live), observedStatus: Object.fromEntries(counts) }],
+  };
+}
+
+function startPredictor({ child, clock, logger, group }: DeployerContext) {
+  const options = { clock, logger, transform: withoutManagedFields };
+  const nodeCache = createInformer<Node>(child, nodes, options);
+  const podCache = createInformer<Pod>(child, pods, {
+    ...options,
+    indexers: { node: ({ spec }) => [spec.nodeName ?? ''] },
+  });
+  for (const cache of [nodeCache, podCache]) cache.start(group);
+  return async (workload: Workload, signal: AbortSignal): Promise<number> => {
+    await Promise.all([nodeCache.waitForSync(signal), podCache.waitForSync(signal)]);
+    return capacityFor(workload, nodeCache.list(), (node) => podCache.byIndex('node', node));
+  };
+}

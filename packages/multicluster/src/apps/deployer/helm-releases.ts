@@ -1,0 +1,203 @@
+/**
+ * Deploys HelmReleases. Helm's own record of a release carries a digest of the spec as a label, so a restarted agent upgrades nothing.
+ * Between upgrades the chart's objects are polled for health and drift, without running Helm.
+ */
+import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
+import { type ApiClient, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
+import { isRecord, timeoutSignal } from '@flotilla/base';
+import { digestOf, feedOf, feedText } from '../kinds/feed.ts';
+import { type HelmRelease, type HelmReleaseStatus, helmReleases, textMaxLength } from '../kinds/objects.ts';
+import { parseYaml } from '../kinds/yaml.ts';
+import { applyOver, fingerprintOf, healthOf, runsOnce, typeFinder } from './child-objects.ts';
+import { type Credentials, type Helm, type HelmAccess, commonFlags, deployFlags, withHelm } from './helm.ts';
+import type { DeployerContext, Driver } from './releases.ts';
+
+export const digestLabel = 'multicluster.flotilla.dev/digest';
+const pollMs = { ready: 15_000, failed: 15_000, waiting: 2000 };
+/** Corrections are made in Helm's name, so that its next upgrade can remove their fields. */
+const fieldManager = 'helm';
+
+/** The output of `helm status`, `install` and `upgrade`. */
+interface HelmOutput {
+  readonly version: number;
+  readonly manifest?: string;
+  readonly info: Readonly<
+    Partial<Record<'status' | 'first_deployed' | 'last_deployed' | 'description' | 'notes', string>>
+  >;
+}
+
+interface Installed {
+  readonly status: HelmReleaseStatus;
+  readonly objects: readonly KubeObject[];
+  /** An object without one is applied at the next poll. */
+  readonly fingerprints: Map<KubeObject, string>;
+}
+
+const nameOf = ({ spec, metadata }: HelmRelease): string => spec.releaseName ?? metadata.name;
+const targetOf = (release: HelmRelease): string => `${release.spec.targetNamespace}/${nameOf(release)}`;
+const contentOf = ({ spec }: HelmRelease): string => digestOf({ ...spec, chartPullSecret: undefined });
+/** An upgrade by hand inherits the label, but has another revision. */
+const labelOf = (release: HelmRelease, revision: number): string => `${contentOf(release)}-${revision}`;
+
+export function helmDriver(context: DeployerContext, access: HelmAccess): Driver<HelmRelease> {
+  const { child, clock } = context;
+  const findType = typeFinder(child, clock);
+  const known = new Map<string, Installed>();
+  // Helm's timeout holds for each of its steps, and not for downloads.
+  const using = <T>({ spec }: HelmRelease, signal: AbortSignal, use: (helm: Helm) => Promise<T>) =>
+    withHelm(access, AbortSignal.any([signal, timeoutSignal(300_000 + 5000 * (spec.timeoutSeconds ?? 0))]), use);
+
+  const install = async (release: HelmRelease, signal: AbortSignal): Promise<Installed> => {
+    const { spec } = release;
+    const { latest, isOurs } = await historyOf(child, release, signal);
+    const { status = 'uninstalled', version = '0', [digestLabel]: digest } = latest?.labels ?? {};
+    const isInstall = status === 'uninstalled';
+    if (!isInstall && !isOurs)
+      throw new Error(`the Helm release ${targetOf(release)} exists, and was not installed from the parent`);
+    if (status === 'deployed' && digest === labelOf(release, Number(version))) {
+      const installed = known.get(targetOf(release));
+      if (installed?.status.version === Number(version)) return installed;
+      return installedFrom(
+        await using(release, signal, (helm) =>
+          helm.run(['status', nameOf(release), `--namespace=${spec.targetNamespace}`, '--output=json']),
+        ),
+      );
+    }
+    if (latest && status.startsWith('pending-')) {
+      // Helm was killed, and would refuse the release for ever.
+      await child.resource(secrets).delete(latest, {}, { signal });
+      return install(release, signal);
+    }
+    const credentials = await credentialsOf(context, release, signal);
+    return using(release, signal, async (helm) => {
+      const isHelm3 = (await helm.run(['version', '--short'])).startsWith('v3.');
+      const chart = await helm.locate(spec, credentials);
+      const definitions =
+        spec.replaceCRDs && !spec.skipCRDs ? objectsIn(await helm.run(['show', 'crds', ...chart])) : [];
+      for (const definition of definitions)
+        await applyOver(child.resource<KubeObject>(customResourceDefinitions), definition, undefined, {
+          fieldManager,
+          signal,
+        });
+      const flags = [
+        ...commonFlags(spec),
+        ...deployFlags(spec, { isInstall, isHelm3 }),
+        `--labels=${digestLabel}=${labelOf(release, Number(version) + 1)}`,
+        '--values=-',
+        '--output=json',
+      ];
+      const values = Buffer.from(spec.overrides ?? '', 'base64').toString();
+      return installedFrom(
+        await helm.run([isInstall ? 'install' : 'upgrade', nameOf(release), ...chart, ...flags], values),
+      );
+    });
+  };
+
+  const keep = async (
+    release: HelmRelease,
+    object: KubeObject,
+    { fingerprints }: Installed,
+    signal: AbortSignal,
+  ): Promise<Readiness> => {
+    const type = await findType(object);
+    if (!type) return { state: 'waiting', why: 'its kind is not served' };
+    const { targetNamespace } = release.spec;
+    const metadata = {
+      namespace: type.namespaced ? object.metadata.namespace || targetNamespace : null,
+      labels: { 'app.kubernetes.io/managed-by': 'Helm' },
+      annotations: { 'meta.helm.sh/release-name': nameOf(release), 'meta.helm.sh/release-namespace': targetNamespace },
+    };
+    const wanted = applyMergePatch(object, { metadata }) as KubeObject;
+    const live = await unlessNotFound(child.resource(type).get(wanted.metadata, { signal }));
+    if (runsOnce(object)) return live ? healthOf(live) : { state: 'ready' };
+    if (live && fingerprints.get(object) === fingerprintOf(live)) return healthOf(live);
+    const applied = await applyOver(child.resource(type), withoutPlaceholders(wanted, live) as KubeObject, live, {
+      fieldManager,
+      signal,
+    });
+    fingerprints.set(object, fingerprintOf(applied));
+    return healthOf(applied);
+  };
+
+  return {
+    type: helmReleases,
+    queue: createWorkQueue({ clock, backoff: { initialMs: 2000, maxMs: 300_000 } }),
+    failedPhase: 'failed',
+    targetOf,
+    contentOf,
+    forget: (target) => known.delete(target),
+
+    async deploy(release, signal) {
+      const installed = await install(release, signal);
+      known.set(targetOf(release), installed);
+      const problems = [];
+      for (const object of installed.objects) {
+        const health = await keep(release, object, installed, signal);
+        if (health.state !== 'ready')
+          problems.push({ state: health.state, reason: `${feedText(feedOf(object))}: ${health.why}` });
+      }
+      const health = problems.find(({ state }) => state === 'failed') ?? problems[0] ?? ({ state: 'ready' } as const);
+      return { status: { ...installed.status, ...health }, requeueAfterMs: pollMs[health.state] };
+    },
+
+    async remove(release, signal) {
+      const { isOurs } = await historyOf(child, release, signal);
+      if (isOurs)
+        await using(release, signal, (helm) => helm.run(['uninstall', nameOf(release), ...commonFlags(release.spec)]));
+    },
+  };
+}
+
+/** Helm keeps each revision in a Secret. */
+async function historyOf(child: ApiClient, release: HelmRelease, signal: AbortSignal) {
+  const { items } = await child
+    .resource(secrets)
+    .list({ namespace: release.spec.targetNamespace, labelSelector: `owner=helm,name=${nameOf(release)}`, signal });
+  const records = items
+    .map(({ metadata }) => metadata)
+    .sort((a, b) => Number(b.labels?.['version']) - Number(a.labels?.['version']));
+  return { latest: records[0], isOurs: records.some(({ labels }) => labels?.[digestLabel]) };
+}
+
+async function credentialsOf(
+  { parent, namespace: own }: DeployerContext,
+  { spec }: HelmRelease,
+  signal: AbortSignal,
+): Promise<Credentials | undefined> {
+  const { name, namespace = own } = spec.chartPullSecret ?? {};
+  if (!name) return undefined;
+  const { data } = await parent.resource(secrets).get({ namespace, name }, { signal });
+  const decoded = (key: string): string => Buffer.from(data?.[key] ?? '', 'base64').toString();
+  return { username: decoded('username'), password: decoded('password') };
+}
+
+/** Charts leave values empty that a controller fills in, such as a webhook's `caBundle`. That is no drift. */
+function withoutPlaceholders(wanted: unknown, live: unknown): unknown {
+  if (Array.isArray(wanted) && Array.isArray(live)) return wanted.map((item, i) => withoutPlaceholders(item, live[i]));
+  if (!isRecord(wanted) || !isRecord(live)) return wanted;
+  const kept = Object.entries(wanted).filter(([key, value]) => value !== '' || !live[key]);
+  return Object.fromEntries(kept.map(([key, value]) => [key, withoutPlaceholders(value, live[key])]));
+}
+
+/** Flattens lists, and drops the nulls that templates leave behind. */
+function objectsIn(manifest: string): readonly KubeObject[] {
+  return parseYaml(manifest)
+    .flatMap((document) => (isRecord(document) && document['kind'] === 'List' ? document['items'] : document))
+    .filter((object) => isRecord(object) && isRecord(object['metadata']) && object['metadata']['name'])
+    .map((object) => applyMergePatch({}, object) as KubeObject);
+}
+
+function installedFrom(output: string): Installed {
+  // Pulling from a registry prints lines before the JSON.
+  const { version, manifest = '', info } = JSON.parse(output.slice(output.search(/^\{/m))) as HelmOutput;
+  const text = (name: keyof typeof info): string => info[name]?.slice(0, textMaxLength) ?? '';
+  const status = {
+    version,
+    phase: text('status'),
+    firstDeployed: text('first_deployed'),
+    lastDeployed: text('last_deployed'),
+    description: text('description'),
+    notes: text('notes'),
+  };
+  return { status, objects: objectsIn(manifest), fingerprints: new Map() };
+}

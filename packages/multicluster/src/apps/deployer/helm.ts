@@ -1,0 +1,118 @@
+/** Runs Helm 3.13 or later, in a private directory that holds its credentials. A password is never an argument. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { OperatingError, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import type { ChartSpec } from '../kinds/objects.ts';
+
+export interface HelmAccess {
+  /** Returns a kubeconfig of the child. */
+  readonly kubeconfig: () => object | Promise<object>;
+  /** Default: `helm`, on the PATH. */
+  readonly helm?: string | undefined;
+}
+
+export interface Credentials {
+  readonly username: string;
+  readonly password: string;
+}
+
+export interface Helm {
+  /** @returns the standard output. @throws OperatingError `HELM_FAILED` */
+  run(args: readonly string[], input?: string): Promise<string>;
+  /** Logs in to the chart's repository, and returns the arguments that name the chart. */
+  locate(spec: ChartSpec, credentials: Credentials | undefined): Promise<readonly string[]>;
+}
+
+export async function withHelm<T>(
+  { kubeconfig, helm = 'helm' }: HelmAccess,
+  signal: AbortSignal,
+  use: (helm: Helm) => Promise<T>,
+): Promise<T> {
+  const cwd = await mkdtemp(join(tmpdir(), 'flotilla-helm-'));
+  const files = { KUBECONFIG: join(cwd, '.kubeconfig'), HELM_REGISTRY_CONFIG: join(cwd, '.registry.json') };
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('HELM_'));
+  const env = {
+    ...Object.fromEntries(inherited),
+    ...files,
+    HOME: cwd,
+    HELM_CACHE_HOME: join(cwd, '.cache'),
+    HELM_CONFIG_HOME: join(cwd, '.config'),
+  };
+  const save = (path: string, value: object) => writeFile(path, JSON.stringify(value), { mode: 0o600 });
+
+  const run: Helm['run'] = async (args, input = '') => {
+    const { code, stdout, stderr } = await runProgram([helm, ...args], { cwd, env, input, signal }).catch(
+      (error: unknown) => {
+        throw new OperatingError('HELM_FAILED', `charts need helm on the agent's PATH: ${messageOf(error)}`, {
+          cause: error,
+        });
+      },
+    );
+    if (code !== 0)
+      throw new OperatingError('HELM_FAILED', `helm ${args[0]}: ${stderr.trim().slice(-900) || 'killed'}`);
+    return stdout;
+  };
+
+  const locate: Helm['locate'] = async ({ repo, chart, version = '', plainHTTP = false }, credentials) => {
+    const flags = [`--version=${version}`, `--plain-http=${plainHTTP}`];
+    if (repo.startsWith('oci:')) {
+      const auth = credentials && Buffer.from(`${credentials.username}:${credentials.password}`).toString('base64');
+      if (auth) await save(files.HELM_REGISTRY_CONFIG, { auths: { [new URL(repo).host]: { auth } } });
+      return [`${repo.replace(/\/$/, '')}/${chart}`, ...flags];
+    }
+    if (!credentials) return [chart, `--repo=${repo}`, ...flags];
+    await run(
+      ['repo', 'add', 'source', repo, `--username=${credentials.username}`, '--password-stdin'],
+      credentials.password,
+    );
+    return [`source/${chart}`, ...flags];
+  };
+
+  try {
+    await save(files.KUBECONFIG, await kubeconfig());
+    return await use({ run, locate });
+  } finally {
+    await rm(cwd, { recursive: true, force: true });
+  }
+}
+
+const switched = (switches: Readonly<Record<string, boolean | undefined>>): readonly string[] =>
+  Object.keys(switches)
+    .filter((name) => switches[name])
+    .map((name) => `--${name}`);
+
+/** The flags of install, upgrade and uninstall. */
+export function commonFlags({
+  targetNamespace,
+  timeoutSeconds,
+  wait,
+  waitForJob,
+  disableHooks,
+}: ChartSpec): readonly string[] {
+  return [
+    `--namespace=${targetNamespace}`,
+    `--timeout=${timeoutSeconds}s`,
+    ...switched({ wait: wait || waitForJob, 'no-hooks': disableHooks }),
+  ];
+}
+
+export function deployFlags(
+  spec: ChartSpec,
+  { isInstall, isHelm3 }: { readonly isInstall: boolean; readonly isHelm3: boolean },
+): readonly string[] {
+  return switched({
+    'wait-for-jobs': spec.waitForJob,
+    'skip-crds': spec.skipCRDs,
+    'create-namespace': isInstall && spec.createNamespace,
+    replace: isInstall && spec.replace,
+    // Without it, an upgrade with no values would keep the old ones.
+    'reset-values': !isInstall,
+    [isHelm3 ? 'atomic' : 'rollback-on-failure']: isInstall ? spec.atomic : spec.upgradeAtomic,
+    [isHelm3 ? 'force' : 'force-replace']: !isInstall && spec.force,
+    // Helm 4 applies on the server unless it replaces objects, and would fail on any drift.
+    [`server-side=${!spec.force}`]: !isHelm3,
+    'force-conflicts': !isHelm3 && !spec.force,
+  });
+}

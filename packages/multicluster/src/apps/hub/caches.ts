@@ -1,0 +1,140 @@
+/** The hub's informers, and their views for one Subscription. */
+import type { KubeObject } from '@flotilla/api';
+import {
+  type ApiClient,
+  type Informer,
+  type InformerOptions,
+  type ResourceType,
+  createInformer,
+  nameKey,
+  nameOfKey,
+  withoutManagedFields,
+} from '@flotilla/api-client';
+import type { Clock, Logger } from '@flotilla/base';
+import { type ManagedCluster, isLost } from '../../clusters/kinds.ts';
+import { type Feed, derivedName, digestOf, feedId, feedOf, isChart } from '../kinds/feed.ts';
+import {
+  type OverrideSet,
+  type Release,
+  bases,
+  byAge,
+  descriptions,
+  globalizations,
+  helmCharts,
+  helmReleases,
+  localizations,
+  manifests,
+  reservedNamespace,
+  subscriptions,
+} from '../kinds/objects.ts';
+import { inOverrideOrder } from '../plan/overrides.ts';
+import type { Content } from '../plan/rollout.ts';
+import type { Site } from '../plan/schedule.ts';
+import { portable } from '../templates/manifest.ts';
+
+/** The key of the Subscription, on Bases and releases. An owner reference can't cross namespaces. */
+export const subscriptionAnnotation = 'multicluster.flotilla.dev/subscription';
+/** The `feedId` of a release. */
+export const feedAnnotation = 'multicluster.flotilla.dev/feed';
+/** The `storedBytes` of a release's template. */
+export const bytesAnnotation = 'multicluster.flotilla.dev/bytes';
+
+export const releaseBytes = (release: Release | undefined): number =>
+  Number(release?.metadata.annotations?.[bytesAnnotation]) || 0;
+
+export function ownersOf({ metadata }: KubeObject): readonly string[] {
+  const key = metadata.annotations?.[subscriptionAnnotation];
+  return key ? [key] : [];
+}
+
+export const baseName = (key: string): string => derivedName(key.slice(key.indexOf('/')), key);
+
+export type Caches = ReturnType<typeof createCaches>;
+
+export function createCaches(client: ApiClient, dependencies: { readonly clock: Clock; readonly logger: Logger }) {
+  const informer = <T extends KubeObject>(type: ResourceType<T>, options: InformerOptions<T>) =>
+    createInformer(client, type, { ...dependencies, transform: withoutManagedFields, ...options });
+  const tenant = (object: KubeObject) => ownersOf(object).map((key) => nameOfKey(key).namespace ?? '');
+  const owned = { indexers: { owner: ownersOf, tenant } };
+  const overriding = {
+    indexers: { feed: ({ metadata, spec }: OverrideSet) => [`${metadata.namespace ?? ''}/${feedId(spec.feed)}`] },
+  };
+  // Otherwise each template would be in memory once for every cluster.
+  const withoutContent = (release: Release): Release => {
+    const spec = { ...release.spec, raw: undefined, overrides: undefined };
+    return { ...withoutManagedFields(release), spec };
+  };
+  return {
+    subscriptions: informer(subscriptions, { indexers: { feed: ({ spec }) => spec.feeds.map(feedId) } }),
+    manifests: informer(manifests, {
+      namespace: reservedNamespace,
+      indexers: { feed: ({ template }) => [feedId(feedOf(template))] },
+      transform: (manifest) => ({ ...withoutManagedFields(manifest), template: portable(manifest.template) }),
+    }),
+    charts: informer(helmCharts, {}),
+    localizations: informer(localizations, overriding),
+    globalizations: informer(globalizations, overriding),
+    bases: informer(bases, owned),
+    descriptions: informer<Release>(descriptions, { ...owned, transform: withoutContent }),
+    helmReleases: informer<Release>(helmReleases, { ...owned, transform: withoutContent }),
+  };
+}
+
+/** A cluster that is being removed is left out, so nothing is withdrawn from it. */
+export function sitesOf(caches: Caches, clusters: Informer<ManagedCluster>, key: string): readonly Site[] {
+  const base = baseName(key);
+  const sites = new Map<string | undefined, Site & { readonly releases: Map<string, Release> }>();
+  for (const cluster of clusters.list()) {
+    const { namespace = '', name, labels, deletionTimestamp } = cluster.metadata;
+    const { clusterId, taints = [] } = cluster.spec;
+    if (deletionTimestamp) continue;
+    sites.set(namespace, {
+      namespace,
+      name,
+      labels,
+      clusterId,
+      taints,
+      isLost: isLost(cluster),
+      base: caches.bases.get(`${namespace}/${base}`)?.spec,
+      releases: new Map(),
+    });
+  }
+  for (const release of [caches.descriptions, caches.helmReleases].flatMap((cache) => cache.byIndex('owner', key))) {
+    const { namespace, annotations } = release.metadata;
+    sites.get(namespace)?.releases.set(annotations?.[feedAnnotation] ?? '', release);
+  }
+  return [...sites.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+export function templateOf(caches: Caches, feed: Feed): KubeObject | undefined {
+  if (isChart(feed)) return caches.charts.get(nameKey(feed));
+  return caches.manifests.byIndex('feed', feedId(feed)).toSorted(byAge).at(-1)?.template;
+}
+
+const digests = new WeakMap<KubeObject, string>();
+
+function contentDigest(object: KubeObject): string {
+  const digest = digests.get(object) ?? digestOf(portable(object));
+  digests.set(object, digest);
+  return digest;
+}
+
+export type Source = Pick<Content, 'template' | 'pullSecret'>;
+
+export function contentFor(caches: Caches, source: Source, site: Site): Content {
+  const id = feedId(feedOf(source.template));
+  const overrides = inOverrideOrder(
+    [
+      ...caches.globalizations.byIndex('feed', `/${id}`),
+      ...caches.localizations.byIndex('feed', `${site.namespace}/${id}`),
+    ],
+    site,
+  );
+  const urgent = overrides.filter(({ spec }) => spec.overridePolicy === 'ApplyNow').map(contentDigest);
+  const plain = contentDigest(source.template);
+  const revision =
+    urgent.length > 0 || source.pullSecret
+      ? digestOf([plain, urgent, source.pullSecret?.metadata.resourceVersion])
+      : plain;
+  return { ...source, overrides, revision };
+}

@@ -1,0 +1,175 @@
+/** One pass over a Subscription: schedule, write to the clusters' namespaces, and sum the status. A cluster that fails holds up no other. */
+import { type KubeObject, type Secret, deepEqual, secrets } from '@flotilla/api';
+import {
+  type ApiClient,
+  type EventRecorder,
+  type Informer,
+  type Requeue,
+  isLeaderFenced,
+  nameKey,
+  revisionOf,
+  unlessNotFound,
+} from '@flotilla/api-client';
+import { type Clock, messageOf } from '@flotilla/base';
+import type { ManagedCluster } from '../../clusters/kinds.ts';
+import { type Feed, feedId, feedText, isChart } from '../kinds/feed.ts';
+import { type HelmChart, type Subscription, type Workload, subscriptions } from '../kinds/objects.ts';
+import { type SitePlan, heldBack, planSite } from '../plan/rollout.ts';
+import { type Problem, type Site, predictionTimeoutMs, schedule } from '../plan/schedule.ts';
+import { subscriptionStatus } from '../plan/status.ts';
+import { overBudget } from './budget.ts';
+import { type Caches, type Source, contentFor, sitesOf, templateOf } from './caches.ts';
+import { type Write, siteWriter } from './site-writer.ts';
+
+export interface HubDependencies {
+  readonly client: ApiClient;
+  readonly caches: Caches;
+  readonly clusters: Informer<ManagedCluster>;
+  readonly recorder: EventRecorder;
+  readonly clock: Clock;
+}
+
+const concurrentClusters = 32;
+/** The hub may not watch Secrets, so it reads pull secrets again this often. */
+const pullSecretPeriodMs = 60_000;
+const cacheWaitMs = 20;
+
+export function subscriptionReconciler(dependencies: HubDependencies) {
+  const { client, caches, clusters, clock } = dependencies;
+  /** Subscription → kind → revision of the last write. A pass on older caches would divide twice, or roll on too early. */
+  const unseen = new Map<string, Map<string, number>>();
+  /** Deleted Subscriptions whose work stays. Their Bases may not say so yet. */
+  const preserved = new Set<string>();
+  caches.subscriptions.onChange({
+    added: ({ metadata }) => preserved.delete(nameKey(metadata)),
+    deleted: ({ metadata, spec }) => void (spec.preserveResourcesOnDeletion && preserved.add(nameKey(metadata))),
+  });
+
+  /** Runs each cluster's writes in order, up to the first failure. */
+  const write = async (
+    key: string,
+    work: readonly (readonly [Site, readonly Write[]])[],
+    signal: AbortSignal,
+  ): Promise<readonly Problem[]> => {
+    const failures = new Map<Site, unknown>();
+    const note = ({ kind, metadata }: KubeObject): void => {
+      const revisions = unseen.get(key) ?? new Map<string, number>();
+      unseen.set(key, revisions.set(kind, Math.max(revisions.get(kind) ?? 0, revisionOf(metadata.resourceVersion))));
+    };
+    const writeAll = async (writes: readonly Write[]): Promise<void> => {
+      for (const one of writes) {
+        signal.throwIfAborted();
+        const written = await one();
+        if (written) note(written);
+      }
+    };
+    const remaining = work.values();
+    await Promise.all(
+      Array.from({ length: concurrentClusters }, async () => {
+        for (const [site, writes] of remaining)
+          await writeAll(writes).catch((error: unknown) => failures.set(site, error));
+      }),
+    );
+    signal.throwIfAborted();
+    for (const error of failures.values()) if (isLeaderFenced(error)) throw error;
+    return work.flatMap(([site]) =>
+      failures.has(site)
+        ? [{ reason: 'Failed', message: `cluster ${site.name}: ${messageOf(failures.get(site))}` }]
+        : [],
+    );
+  };
+
+  const remove = async (key: string, signal: AbortSignal): Promise<undefined> => {
+    const writer = siteWriter(dependencies, key);
+    const sites = sitesOf(caches, clusters, key).filter(({ base, releases }) => base || releases.size > 0);
+    if (sites.length === 0) preserved.delete(key);
+    const keepsWork = preserved.has(key) || sites.some(({ base }) => base?.preserveResourcesOnDeletion);
+    const [failure] = await write(
+      key,
+      sites.map((site) => [site, writer.unbind(site, { keepsWork })]),
+      signal,
+    );
+    if (failure) throw new Error(failure.message);
+  };
+
+  const deploy = async (key: string, subscription: Subscription, signal: AbortSignal): Promise<Requeue | undefined> => {
+    const { spec } = subscription;
+    const { sources, missing } = await readSources(dependencies, spec.feeds);
+    const [sites, nowMs] = [sitesOf(caches, clusters, key), clock.wallMs()];
+    const replicasOf = (feed: Feed) => replicasIn(sources.get(feedId(feed))?.template);
+    const { bindings, problems } = schedule({ spec, sites, replicasOf, nowMs });
+    const contentOf = (feed: Feed, site: Site) => {
+      const source = sources.get(feedId(feed));
+      return source && contentFor(caches, source, site);
+    };
+    const plans = [...bindings].map(([site, base]) => planSite(spec, site, base, contentOf));
+    const excess = overBudget(caches, subscription, plans);
+    const held = heldBack(spec, plans);
+    const writer = siteWriter(dependencies, key);
+    const updatesOf = (plan: SitePlan) =>
+      excess || held.has(plan) ? [] : [...writer.update(plan), ...writer.prune(plan)];
+    const work = [
+      ...plans.map((plan) => [plan.site, [...writer.steer(plan), ...updatesOf(plan)]] as const),
+      ...sites
+        .filter((site) => !bindings.has(site))
+        .map((site) => [site, writer.unbind(site, { keepsWork: false })] as const),
+    ].filter(([, writes]) => writes.length > 0);
+    const failures = await write(key, work, signal);
+    // The plans are out of date now. The writes cause another pass, which sums the status.
+    if (work.length > 0 && failures.length === 0) return undefined;
+
+    const status = subscriptionStatus({
+      subscription,
+      plans,
+      problems: [...missing, ...(excess ? [excess] : []), ...failures, ...problems],
+      nowMs,
+    });
+    if (!deepEqual(status, subscription.status))
+      await unlessNotFound(client.resource(subscriptions).updateStatus({ ...subscription, status }));
+    if (failures[0]) throw new Error(failures[0].message);
+    if (excess || problems.some(({ reason }) => reason === 'Unschedulable'))
+      return { requeueAfterMs: predictionTimeoutMs };
+    return spec.feeds.some(isChart) ? { requeueAfterMs: pullSecretPeriodMs } : undefined;
+  };
+
+  return async (key: string, signal: AbortSignal): Promise<Requeue | undefined> => {
+    const revisions = unseen.get(key);
+    if (Object.values(caches).some(({ type, revision }) => revision < (revisions?.get(type.kind) ?? 0)))
+      return { requeueAfterMs: cacheWaitMs };
+    unseen.delete(key);
+    const subscription = caches.subscriptions.get(key);
+    return subscription ? deploy(key, subscription, signal) : remove(key, signal);
+  };
+}
+
+/** A template may have skipped validation. Without a valid count it is not divided, and the children say what is wrong. */
+function replicasIn(template: Workload | undefined): number | undefined {
+  const replicas = template && (template.spec?.replicas ?? 1);
+  return replicas !== undefined && Number.isSafeInteger(replicas) && replicas >= 0 ? replicas : undefined;
+}
+
+async function readSources({ client, caches }: HubDependencies, feeds: readonly Feed[]) {
+  const sources = new Map<string, Source>();
+  const missing: Problem[] = [];
+  for (const feed of feeds) {
+    const template = templateOf(caches, feed);
+    if (!template) {
+      missing.push({
+        reason: 'FeedNotFound',
+        message: `there is no template of ${feedText(feed)}: write it with "flotilla clusters apply"`,
+      });
+      continue;
+    }
+    const { name, namespace = feed.namespace } = (isChart(feed) && (template as HelmChart).spec.chartPullSecret) || {};
+    const pullSecret: Secret | undefined = name
+      ? await unlessNotFound(client.resource(secrets).get({ namespace, name }))
+      : undefined;
+    if (name && !(pullSecret?.data?.['username'] && pullSecret.data['password'])) {
+      missing.push({
+        reason: 'FeedNotFound',
+        message: `${feedText(feed)} needs the Secret ${namespace}/${name}, with the keys username and password`,
+      });
+    } else sources.set(feedId(feed), { template, ...(pullSecret && { pullSecret }) });
+  }
+  return { sources, missing };
+}

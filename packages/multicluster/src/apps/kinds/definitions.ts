@@ -1,0 +1,261 @@
+/**
+ * The CustomResourceDefinitions. They have only the fields and values that are honored, so the API server reports any other. Everything
+ * that a child may write has a maximum size.
+ */
+import type { ResourceType } from '@flotilla/api-client';
+import { column, count, definitionOf, flag, listOf, objectOf, oneOf, text as longText } from '../../clusters/schema.ts';
+import {
+  bases,
+  descriptions,
+  globalizations,
+  helmCharts,
+  helmReleases,
+  helmSwitches,
+  localizations,
+  manifests,
+  overrideTypes,
+  replicaCounters,
+  subscriptions,
+  textMaxLength,
+} from './objects.ts';
+
+const maxFeeds = 500;
+
+const text = { ...longText, maxLength: textMaxLength };
+const base64 = { ...longText, format: 'byte' };
+const matching = (pattern: string, maxLength: number) => ({ ...longText, pattern, maxLength });
+const firstOf = (...values: readonly string[]) => ({ ...oneOf(...values), default: values[0] });
+const each = (names: readonly string[], schema: object) => Object.fromEntries(names.map((name) => [name, schema]));
+/** Atomic, so that `managedFields` does not grow with the content. */
+const opaque = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true, 'x-kubernetes-map-type': 'atomic' };
+/** @param rules message → CEL rule */
+const ruled = (schema: object, rules: Readonly<Record<string, string>>) => ({
+  ...schema,
+  'x-kubernetes-validations': Object.entries(rules).map(([message, rule]) => ({ rule, message })),
+});
+
+const namespaceName = matching('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$', 63);
+const objectName = matching('^[^/%]+$', 253);
+const feedFields = {
+  apiVersion: matching('^([-a-z0-9.]+/)?[-a-z0-9]+$', 317),
+  kind: matching('^[-A-Za-z0-9]+$', 63),
+  namespace: matching('^[-a-z0-9]*$', 63),
+  name: objectName,
+};
+const feed = objectOf(feedFields, 'apiVersion', 'kind', 'name');
+
+const requirement = objectOf(
+  { key: text, operator: oneOf('In', 'NotIn', 'Exists', 'DoesNotExist'), values: listOf(text, 1000) },
+  'key',
+  'operator',
+);
+const selector = objectOf({
+  matchLabels: { type: 'object', additionalProperties: text, maxProperties: 20 },
+  matchExpressions: listOf(requirement, 20),
+});
+
+const subscriber = objectOf(
+  {
+    clusterAffinity: selector,
+    weight: { ...count, maximum: 1_000_000 },
+    subGroupStrategy: objectOf({ minClusters: { ...count, minimum: 1 } }, 'minClusters'),
+  },
+  'clusterAffinity',
+);
+const toleration = objectOf({
+  key: text,
+  operator: oneOf('Equal', 'Exists'),
+  value: text,
+  effect: oneOf('', 'NoSchedule', 'PreferNoSchedule', 'NoExecute'),
+});
+
+const subscription = {
+  spec: ruled(
+    objectOf(
+      {
+        feeds: listOf(feed, maxFeeds),
+        subscribers: listOf(subscriber, 200),
+        schedulerName: firstOf('default'),
+        schedulingStrategy: firstOf('Replication', 'Dividing'),
+        dividingScheduling: objectOf({
+          type: firstOf('Static', 'Dynamic'),
+          dynamicDividing: objectOf({ strategy: firstOf('Spread') }),
+        }),
+        schedulingBySubGroup: flag,
+        clusterTolerations: listOf(toleration, 50),
+        rollout: objectOf({ maxConcurrentClusters: { ...count, minimum: 1, default: 1 } }),
+        preserveResourcesOnDeletion: flag,
+      },
+      'feeds',
+      'subscribers',
+    ),
+    {
+      'schedulingBySubGroup needs a subGroupStrategy in every subscriber':
+        '!self.?schedulingBySubGroup.orValue(false) || self.subscribers.all(s, has(s.subGroupStrategy))',
+    },
+  ),
+  status: opaque,
+};
+
+const base = {
+  spec: objectOf(
+    {
+      feeds: listOf(feed, maxFeeds),
+      shares: opaque,
+      dividedFor: text,
+      role: oneOf('Member', 'Away', 'StandIn'),
+      preserveResourcesOnDeletion: flag,
+    },
+    'feeds',
+  ),
+};
+
+const releaseStatus = {
+  observedGeneration: count,
+  state: oneOf('ready', 'waiting', 'failed'),
+  phase: text,
+  reason: text,
+};
+
+const description = {
+  spec: objectOf(
+    {
+      deployer: oneOf('Generic'),
+      feed,
+      raw: { ...listOf(base64, 1), minItems: 1 },
+      replicas: count,
+      ...each(['predict', 'recheck', 'withdrawn'], flag),
+    },
+    'deployer',
+    'feed',
+    'raw',
+  ),
+  status: objectOf({
+    ...releaseStatus,
+    capacity: count,
+    manifestStatuses: listOf(
+      objectOf({ ...feedFields, observedStatus: objectOf(each(replicaCounters, count)) }, 'observedStatus'),
+      1,
+    ),
+  }),
+};
+
+const chartSpec = (more: object) =>
+  objectOf(
+    {
+      repo: matching(String.raw`^(https?|oci)://\S+$`, textMaxLength),
+      // Neither a flag nor a path outside helm's working directory.
+      chart: matching(String.raw`^\w[-\w.]*(/\w[-\w.]*)*$`, 253),
+      version: text,
+      targetNamespace: namespaceName,
+      chartPullSecret: objectOf({ name: objectName, namespace: namespaceName }),
+      ...each(helmSwitches, flag),
+      createNamespace: { ...flag, default: true },
+      timeoutSeconds: { ...count, minimum: 1, maximum: 86_400, default: 300 },
+      ...more,
+    },
+    'repo',
+    'chart',
+    'targetNamespace',
+  );
+
+const helmRelease = {
+  spec: ruled(chartSpec({ releaseName: matching('^[a-z0-9][-a-z0-9.]*$', 53), overrides: base64, withdrawn: flag }), {
+    'a release cannot be moved or renamed: remove it, and add it again':
+      'self.targetNamespace == oldSelf.targetNamespace && has(self.releaseName) == has(oldSelf.releaseName) && (!has(self.releaseName) || self.releaseName == oldSelf.releaseName)',
+  }),
+  status: objectOf({
+    ...releaseStatus,
+    version: count,
+    ...each(['firstDeployed', 'lastDeployed', 'description', 'notes'], text),
+  }),
+};
+
+const override = ruled(
+  objectOf(
+    {
+      name: text,
+      type: oneOf(...overrideTypes),
+      value: { ...longText, maxLength: 262_144 },
+      overrideChart: flag,
+      fieldPath: matching('^/', textMaxLength),
+      fieldFormat: oneOf('JSON', 'YAML'),
+    },
+    'type',
+    'value',
+  ),
+  {
+    'FieldJSONPatch and FieldMergePatch need fieldPath and fieldFormat, and no other type takes them':
+      "self.type.startsWith('Field') == has(self.fieldPath) && has(self.fieldPath) == has(self.fieldFormat)",
+    'overrideChart needs the type Helm': "self.type == 'Helm' || !self.?overrideChart.orValue(false)",
+  },
+);
+
+const overrideSet = (more: object) => ({
+  spec: ruled(
+    objectOf(
+      {
+        feed,
+        priority: { ...count, maximum: 1000, default: 500 },
+        overridePolicy: firstOf('ApplyLater', 'ApplyNow'),
+        overrides: listOf(override, 100),
+        ...more,
+      },
+      'feed',
+    ),
+    {
+      'a HelmChart takes only overrides of the type Helm, and no other feed takes those':
+        "!has(self.overrides) || self.overrides.all(o, (o.type == 'Helm') == (self.feed.kind == 'HelmChart' && self.feed.apiVersion.startsWith('apps.clusternet.io/')))",
+    },
+  ),
+});
+
+const manifest = {
+  template: {
+    ...opaque,
+    ...objectOf(
+      {
+        apiVersion: feedFields.apiVersion,
+        kind: feedFields.kind,
+        metadata: { ...opaque, ...objectOf({ name: objectName, namespace: namespaceName }, 'name') },
+      },
+      'apiVersion',
+      'kind',
+      'metadata',
+    ),
+  },
+};
+
+/** @param columns title → JSONPath */
+function define(
+  type: Omit<ResourceType, 'model'>,
+  properties: object,
+  shortNames: readonly string[],
+  columns: Readonly<Record<string, string>> = {},
+) {
+  return definitionOf(type, {
+    schema: objectOf(properties, 'spec' in properties ? 'spec' : 'template'),
+    ...(shortNames.length > 0 && { shortNames }),
+    columns: Object.entries(columns).map(([name, jsonPath]) => column(name, jsonPath)),
+  });
+}
+
+const chartColumns = { Chart: '.spec.chart', Version: '.spec.version', Repo: '.spec.repo' };
+const feedColumns = { Kind: '.spec.feed.kind', Feed: '.spec.feed.name' };
+const releaseColumns = { Status: '.status.phase', State: '.status.state' };
+const overrideColumns = { ...feedColumns, Priority: '.spec.priority', Policy: '.spec.overridePolicy' };
+
+export const appsDefinitions = [
+  define(manifests, manifest, []),
+  define(subscriptions, subscription, ['sub', 'subs'], {
+    Desired: '.status.desiredReleases',
+    Completed: '.status.completedReleases',
+    Status: '.status.conditions[0].reason',
+  }),
+  define(bases, base, [], { Role: '.spec.role' }),
+  define(descriptions, description, ['desc'], { ...feedColumns, ...releaseColumns }),
+  define(helmCharts, { spec: chartSpec({}) }, ['chart', 'charts'], chartColumns),
+  define(helmReleases, helmRelease, ['hr'], { ...chartColumns, ...releaseColumns }),
+  define(localizations, overrideSet({}), ['loc', 'local'], overrideColumns),
+  define(globalizations, overrideSet({ clusterAffinity: selector }), ['glob', 'global'], overrideColumns),
+];

@@ -1,0 +1,107 @@
+/** Localizations and Globalizations: their order, and what they make of a template. Pure. */
+import {
+  ApiError,
+  type KubeObject,
+  applyJsonPatch,
+  applyMergePatch,
+  deepEqual,
+  matchesLabels,
+  parseJson,
+  requirementsOf,
+} from '@flotilla/api';
+import { type JsonObject, isRecord, messageOf } from '@flotilla/base';
+import { stringify } from 'yaml';
+import { feedOf, isChart } from '../kinds/feed.ts';
+import { type HelmChart, type Override, type OverrideSet, byAge } from '../kinds/objects.ts';
+import { parseYaml } from '../kinds/yaml.ts';
+import type { Site } from './schedule.ts';
+
+/** The sets that select the cluster: Globalizations before Localizations, each by rising priority, and then by age. */
+export function inOverrideOrder(sets: readonly OverrideSet[], { labels }: Site): readonly OverrideSet[] {
+  const level = ({ metadata }: OverrideSet): number => (metadata.namespace ? 1 : 0);
+  return sets
+    .filter(({ spec }) => matchesLabels(requirementsOf(spec.clusterAffinity ?? {}), labels))
+    .sort((a, b) => level(a) - level(b) || a.spec.priority - b.spec.priority || byAge(a, b));
+}
+
+export interface Overridden {
+  readonly object: KubeObject;
+  /** The values of a chart. */
+  readonly values: unknown;
+}
+
+export interface OverrideFailure {
+  readonly set: OverrideSet;
+  readonly message: string;
+  /** A JSON patch with a missing path is skipped, as in Clusternet. After any other failure the result must not be deployed. */
+  readonly isSkipped: boolean;
+}
+
+export function applyOverrides(
+  template: KubeObject,
+  sets: readonly OverrideSet[],
+): Overridden & { readonly failures: readonly OverrideFailure[] } {
+  let result: Overridden = { object: template, values: {} };
+  const failures: OverrideFailure[] = [];
+  for (const set of sets) {
+    for (const [i, override] of (set.spec.overrides ?? []).entries()) {
+      try {
+        result = applyOverride(result, override);
+      } catch (error) {
+        const reason = (error instanceof ApiError && error.status.details?.causes?.[0]?.message) || messageOf(error);
+        const message = `${set.kind} ${set.metadata.name}, override ${override.name ?? i}: ${reason}`;
+        failures.push({ set, message, isSkipped: message.endsWith(': missing path') });
+      }
+    }
+  }
+  return { ...result, failures };
+}
+
+function applyOverride({ object, values }: Overridden, override: Override): Overridden {
+  const [patch] = parseYaml(override.value);
+  if (patch === undefined || patch === null) return { object, values };
+  const isJsonPatch = override.type.endsWith('JSONPatch');
+  if (!isJsonPatch && !isRecord(patch)) throw new Error('the value must be a mapping');
+  if (override.type === 'Helm' && !override.overrideChart) return { object, values: mergeValues(values, patch) };
+  const change = (target: unknown): unknown => (isJsonPatch ? applyJsonPatch : applyMergePatch)(target, patch);
+  const next = (override.fieldPath ? changeField(object, override, change) : change(object)) as KubeObject;
+  if (!isRecord(next) || !isRecord(next.metadata) || !deepEqual(feedOf(next), feedOf(object)))
+    throw new Error('apiVersion, kind, namespace and name cannot be overridden');
+  if (isChart(feedOf(object)) && !deepEqual(credentialUse(next), credentialUse(object)))
+    throw new Error('neither a chartPullSecret nor the repo that it is sent to can be overridden');
+  return { object: next, values };
+}
+
+function credentialUse(chart: KubeObject): unknown {
+  const { chartPullSecret, repo } = (chart as HelmChart).spec;
+  return chartPullSecret?.name && { chartPullSecret, repo };
+}
+
+/** Unlike a merge patch, this keeps nulls: they tell Helm to drop a default of the chart. */
+function mergeValues(values: unknown, more: unknown): unknown {
+  if (!isRecord(values) || !isRecord(more)) return more;
+  return {
+    ...values,
+    ...Object.fromEntries(Object.entries(more).map(([key, value]) => [key, mergeValues(values[key], value)])),
+  };
+}
+
+/** Changes the JSON or YAML text in a string field. */
+function changeField(
+  object: KubeObject,
+  { fieldPath: path = '', fieldFormat }: Override,
+  change: (value: unknown) => unknown,
+): unknown {
+  const steps = path
+    .split('/')
+    .slice(1)
+    .map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
+  const text = steps.reduce<unknown>((value, step) => (value as JsonObject | undefined)?.[step], object);
+  if (typeof text !== 'string') throw new Error(`${path} is not a string`);
+  const documents = fieldFormat === 'JSON' ? [parseJson(text)] : parseYaml(text);
+  if (documents.length > 1) throw new Error(`${path} has more than one YAML document`);
+  const changed = change(documents[0]);
+  const value =
+    fieldFormat === 'JSON' ? JSON.stringify(changed) : stringify(changed, { compat: 'yaml-1.1', lineWidth: 0 });
+  return applyJsonPatch(object, [{ op: 'replace', path, value }]);
+}

@@ -1,0 +1,217 @@
+/**
+ * The scheduler: which clusters a Subscription is bound to, and their shares of its replicas. Pure.
+ *
+ * A lost cluster may be running, so it stays bound and keeps its share. Others run its stateless replicas *in addition*, until it is
+ * back and reports them ready. With 6 replicas at 1:1:1:
+ *
+ *     all well   2    2    2
+ *     c is away  2+1  2+1  2
+ */
+import { type Taint, matchesLabels, requirementsOf, tolerates } from '@flotilla/api';
+import { type Feed, digestOf, feedId, feedText, groupKindOf, isDivisible, isStateless } from '../kinds/feed.ts';
+import { type BaseSpec, type Release, type Share, type SubscriptionSpec, isReady } from '../kinds/objects.ts';
+import { byCapacity, byWeight, sum } from './divide.ts';
+
+/** A cluster, with what it has of one Subscription. */
+export interface Site {
+  readonly namespace: string;
+  readonly name: string;
+  readonly clusterId: string;
+  readonly labels: Readonly<Record<string, string>> | undefined;
+  readonly taints: readonly Taint[];
+  readonly isLost: boolean;
+  readonly base: BaseSpec | undefined;
+  /** Keyed by `feedId`. */
+  readonly releases: ReadonlyMap<string, Release>;
+}
+
+/** The reason and message of a Subscription that is not ready. */
+export interface Problem {
+  readonly reason: string;
+  readonly message: string;
+}
+
+export interface Schedule {
+  readonly bindings: ReadonlyMap<Site, BaseSpec>;
+  readonly problems: readonly Problem[];
+}
+
+export interface ScheduleInput {
+  readonly spec: SubscriptionSpec;
+  /** Sorted by name. */
+  readonly sites: readonly Site[];
+  /** Undefined if the template is missing. */
+  readonly replicasOf: (feed: Feed) => number | undefined;
+  readonly nowMs: number;
+}
+
+/** The time that a cluster has for its first prediction. After that, replicas are divided without it. */
+export const predictionTimeoutMs = 5000;
+
+/** The kinds that a stand-in gets beside the stateless workloads. None of them runs anything. */
+const passiveKinds =
+  /^(\/(Namespace|Service|ServiceAccount|ConfigMap|Secret)$|(rbac\.authorization|networking|scheduling)\.k8s\.io\/)/;
+
+interface Member {
+  readonly site: Site;
+  readonly weight: number;
+  readonly role: NonNullable<BaseSpec['role']>;
+}
+
+export const isDynamic = (spec: SubscriptionSpec): boolean =>
+  spec.schedulingStrategy === 'Dividing' && spec.dividingScheduling?.type === 'Dynamic';
+
+export function schedule(input: ScheduleInput): Schedule {
+  const { spec, sites, replicasOf } = input;
+  const isDividing =
+    isDynamic(spec) || (spec.schedulingStrategy === 'Dividing' && spec.subscribers.some(({ weight }) => weight));
+  const hasCount = (feed: Feed): boolean =>
+    replicasOf(feed) !== undefined || sites.some(({ base }) => base?.shares?.[feedId(feed)]);
+  const divided = isDividing ? spec.feeds.filter(isDivisible).filter(hasCount) : [];
+  const members = chooseMembers(spec, sites, divided.filter(isStateless));
+  const dividedFor = digestOf(spec.subscribers);
+  const problems: Problem[] = [];
+  if (members.length === 0)
+    problems.push({ reason: 'NoClusters', message: 'no schedulable cluster matches the subscribers' });
+
+  const divisions = divided.map((feed) => {
+    const shares = divide(feed, members, { ...input, dividedFor });
+    const serving = shares.filter((_, i) => !isStateless(feed) || !members[i]?.site.isLost);
+    const missing = (replicasOf(feed) ?? 0) - sum(serving.map(replicasIn));
+    if (missing > 0)
+      problems.push({
+        reason: 'Unschedulable',
+        message: `${feedText(feed)}: no cluster can take ${missing} of its replicas`,
+      });
+    return { id: feedId(feed), shares };
+  });
+  const bindings = members.map(({ site, role }, i): [Site, BaseSpec] => [
+    site,
+    {
+      feeds:
+        role === 'StandIn'
+          ? spec.feeds.filter((feed) => isStateless(feed) || passiveKinds.test(groupKindOf(feed)))
+          : spec.feeds,
+      role,
+      ...(isDividing && {
+        dividedFor,
+        shares: Object.fromEntries(divisions.map(({ id, shares }) => [id, shares[i] ?? noShare])),
+      }),
+      ...(spec.preserveResourcesOnDeletion && { preserveResourcesOnDeletion: true }),
+    },
+  ]);
+  return { bindings: new Map(bindings), problems };
+}
+
+const noShare: Share = { replicas: 0, failover: 0 };
+export const replicasIn = ({ replicas, failover }: Share): number => replicas + failover;
+
+/** @param movable the feeds that fail over */
+function chooseMembers(spec: SubscriptionSpec, sites: readonly Site[], movable: readonly Feed[]): readonly Member[] {
+  const repels = ({ taints }: Site, effect: string): boolean =>
+    taints.some((taint) => taint.effect === effect && !tolerates(spec.clusterTolerations ?? [], taint));
+  const rank = (site: Site): number => {
+    if (site.base?.role) return site.base.role === 'StandIn' ? 1 : 0;
+    return repels(site, 'PreferNoSchedule') ? 3 : 2;
+  };
+  const eligible = sites
+    .filter((site) => !repels(site, 'NoExecute') && (site.base?.role || !repels(site, 'NoSchedule')))
+    .sort((a, b) => rank(a) - rank(b));
+
+  const weights = new Map<Site, number>();
+  const spares = new Set<Site>();
+  for (const { clusterAffinity, weight = 0, subGroupStrategy } of spec.subscribers) {
+    const selector = requirementsOf(clusterAffinity);
+    const limit = (spec.schedulingBySubGroup && subGroupStrategy?.minClusters) || Infinity;
+    for (const [i, site] of eligible.filter(({ labels }) => matchesLabels(selector, labels)).entries()) {
+      if (i < limit) weights.set(site, (weights.get(site) ?? 0) + weight);
+      else spares.add(site);
+    }
+  }
+  const members = sites.flatMap((site): Member[] => {
+    const weight = weights.get(site);
+    return weight === undefined ? [] : [{ site, weight, role: isAway(site, movable) ? 'Away' : 'Member' }];
+  });
+  if (members.some(({ role }) => role === 'Member')) return members;
+  const standIn = eligible.find((site) => spares.has(site) && !weights.has(site) && !site.isLost);
+  return standIn ? [...members, { site: standIn, weight: 0, role: 'StandIn' }] : members;
+}
+
+function isAway({ isLost, base, releases }: Site, movable: readonly Feed[]): boolean {
+  if (isLost) return movable.length > 0;
+  return (
+    base?.role === 'Away' &&
+    movable.some((feed) => {
+      const release = releases.get(feedId(feed));
+      return release && !(release.spec.recheck && isReady(release));
+    })
+  );
+}
+
+function divide(
+  feed: Feed,
+  members: readonly Member[],
+  { spec, replicasOf, nowMs, dividedFor }: ScheduleInput & { readonly dividedFor: string },
+): readonly Share[] {
+  const [id, total] = [feedId(feed), replicasOf(feed)];
+  const before = ({ site }: Member): Share =>
+    // A feed that was replicated until now starts from what runs.
+    site.base?.shares?.[id] ?? { ...noShare, replicas: site.base?.role && site.releases.has(id) ? (total ?? 0) : 0 };
+  if (total === undefined) return members.map(before);
+  const capacityOf = ({ site }: Member): number => (site.isLost ? 0 : (site.releases.get(id)?.status?.capacity ?? 0));
+  const isPredicting = members.some(({ site }) => !site.isLost && awaitsPrediction(site, id, nowMs));
+  const column = (among: (member: Member) => boolean, valueOf: (member: Member, i: number) => number) =>
+    members.map((member, i) => (among(member) ? valueOf(member, i) : 0));
+
+  // A stateful replica in a lost cluster may be running, so it can't be given to another.
+  const isPinned = ({ site }: Member): boolean => site.isLost && !isStateless(feed);
+  const isOpen = (member: Member): boolean => !isPinned(member) && member.role !== 'StandIn';
+  const pinned = column(isPinned, (member) => before(member).replicas);
+  const present = column(isOpen, (member) => before(member).replicas);
+  const wanted = Math.max(0, total - sum(pinned));
+  const ownShares = (): readonly number[] => {
+    if (isDynamic(spec)) return byCapacity(wanted, present, isPredicting ? [] : column(isOpen, capacityOf));
+    // A cluster that joins or returns takes no stateful replica from the others.
+    const isSettled =
+      !isStateless(feed) &&
+      sum(present) === wanted &&
+      members.every(({ site }) => (site.base?.dividedFor ?? dividedFor) === dividedFor);
+    return isSettled
+      ? present
+      : byWeight(
+          wanted,
+          column(isOpen, ({ weight }) => weight),
+        );
+  };
+  const own = ownShares();
+
+  const isHere = ({ role }: Member): boolean => role !== 'Away';
+  const failoverShares = (): readonly number[] => {
+    const absent = sum(
+      column(
+        (member) => !isHere(member),
+        (_, i) => own[i] ?? 0,
+      ),
+    );
+    if (isDynamic(spec))
+      return byCapacity(
+        absent,
+        column(isHere, (member) => before(member).failover),
+        column(isHere, (member, i) => capacityOf(member) - (own[i] ?? 0)),
+      );
+    const weights = column(isHere, ({ weight }) => weight);
+    return byWeight(absent, sum(weights) > 0 ? weights : column(isHere, () => 1));
+  };
+  const failover = isStateless(feed) ? failoverShares() : [];
+  return own.map((count, i) => ({ replicas: count + (pinned[i] ?? 0), failover: failover[i] ?? 0 }));
+}
+
+function awaitsPrediction({ base, releases }: Site, id: string, nowMs: number): boolean {
+  const release = releases.get(id);
+  // A release that could not be created along with its share is not waited for.
+  if (!release) return !base?.shares?.[id];
+  return (
+    release.status?.capacity === undefined &&
+    nowMs - Date.parse(release.metadata.creationTimestamp ?? '') < predictionTimeoutMs
+  );
+}

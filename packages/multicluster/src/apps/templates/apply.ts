@@ -1,0 +1,96 @@
+/** `flotilla clusters apply` and `delete`. Clusternet's kinds are written as they are; every other object is a template. */
+import { type KubeObject, applyPatchType, parseApiVersion } from '@flotilla/api';
+import { type ApiClient, type ResourceType, discoverResources, unlessNotFound } from '@flotilla/api-client';
+import { type JsonObject, OperatingError } from '@flotilla/base';
+import { appsGroup, derivedName, feedOf, feedText } from '../kinds/feed.ts';
+import { manifests } from '../kinds/objects.ts';
+import { manifestOf, skipsValidation } from './manifest.ts';
+import { isClusternetGroup, shadowVersion } from './shadow-kinds.ts';
+
+export interface ApplyOptions {
+  /** For namespaced objects that name none. */
+  readonly namespace: string;
+  /** Gets one line per object. */
+  readonly report: (line: string) => void;
+}
+
+interface Destination {
+  readonly type: ResourceType;
+  readonly body: KubeObject;
+  readonly title: string;
+}
+
+/** @param objects each with apiVersion, kind and name. @throws OperatingError `MANIFEST_INVALID` before anything is written; ApiError */
+export async function applyToClusters(
+  client: ApiClient,
+  objects: readonly JsonObject[],
+  options: ApplyOptions,
+): Promise<void> {
+  for (const { type, body, title } of await destinationsOf(client, objects, options)) {
+    await client
+      .resource(type)
+      .patch(body.metadata, { type: applyPatchType, body, force: true }, { fieldValidation: 'Strict' });
+    options.report(`${title} applied`);
+  }
+}
+
+export async function deleteFromClusters(
+  client: ApiClient,
+  objects: readonly JsonObject[],
+  options: ApplyOptions,
+): Promise<void> {
+  for (const { type, body, title } of (await destinationsOf(client, objects, options)).toReversed()) {
+    const outcome = await unlessNotFound(
+      client
+        .resource(type)
+        .delete(body.metadata)
+        .then(() => 'deleted'),
+    );
+    options.report(`${title} ${outcome ?? 'not found'}`);
+  }
+}
+
+/** Overrides come first and Subscriptions last, so that nothing is deployed without its overrides. */
+function rank({ kind }: KubeObject): number {
+  if (kind === 'Localization' || kind === 'Globalization') return 0;
+  return kind === 'Subscription' ? 2 : 1;
+}
+
+async function destinationsOf(
+  client: ApiClient,
+  objects: readonly JsonObject[],
+  options: ApplyOptions,
+): Promise<readonly Destination[]> {
+  const { resources } = await discoverResources(client);
+  return (objects as unknown as readonly KubeObject[])
+    .toSorted((a, b) => rank(a) - rank(b))
+    .map((object) => {
+      const { group, version } = parseApiVersion(object.apiVersion);
+      const served = resources.find((resource) => resource.group === group && resource.kind === object.kind);
+      if (!served) return uncheckedDestination(object);
+      const namespace = served.namespaced ? (object.metadata.namespace ?? options.namespace) : undefined;
+      const body = { ...object, metadata: { ...object.metadata, namespace } };
+      const title = feedText(feedOf(body));
+      return isClusternetGroup(group)
+        ? { type: { ...served, version }, body, title }
+        : { type: { ...served, ...shadowVersion }, body, title: `template of ${title}` };
+    });
+}
+
+/** A kind that only the children know has no path in the shadow API, so its Manifest is written directly. */
+function uncheckedDestination(object: KubeObject): Destination {
+  const { group } = parseApiVersion(object.apiVersion);
+  const problem = `the parent does not know the kind ${object.kind} of ${object.apiVersion}`;
+  if (isClusternetGroup(group)) throw new OperatingError('MANIFEST_INVALID', problem);
+  if (!skipsValidation(object)) {
+    throw new OperatingError(
+      'MANIFEST_INVALID',
+      `${problem}: install its CustomResourceDefinition there, or annotate the object with ${appsGroup}/skip-validating: "true"`,
+    );
+  }
+  return {
+    type: manifests,
+    body: manifestOf(derivedName(object.kind, group), object),
+    title: `template of ${feedText(feedOf(object))}`,
+  };
+}

@@ -1,0 +1,171 @@
+/**
+ * The shadow API: `/apis/shadow/v1alpha1/[namespaces/NAMESPACE/]PLURAL[/NAME[/scale]]`. The API server has authorized the request by
+ * its path, so a path that could be read in two ways is not served.
+ */
+import { once } from 'node:events';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { unescape } from 'node:querystring';
+import {
+  ApiError,
+  type DeleteOptions,
+  type Kind,
+  type Target,
+  badRequest,
+  decodeProtobuf,
+  internalError,
+  isProtobuf,
+  methodNotAllowed,
+  parseJson,
+  queryFlag,
+  requestEntityTooLarge,
+  resourceOf,
+  servedPart,
+  unknownResource,
+} from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import { type Clock, type JsonObject, createTtlCache, isRecord, messageOf } from '@flotilla/base';
+import { sendJson } from '../../clusters/json-http.ts';
+import { templateMaxBytes } from '../kinds/objects.ts';
+import { builtinShadowKinds, customShadowKinds, shadowDiscovery } from './shadow-kinds.ts';
+import { type TemplateStore, createTemplateStore } from './template-store.ts';
+
+const root = '/apis/shadow/v1alpha1';
+const route = /^(?:\/namespaces\/([-a-z0-9]{1,63}))?\/([-a-z0-9]+)(?:\/([^/]+)(?:\/(scale))?)?$/;
+const bodyMaxBytes = 2 * templateMaxBytes;
+const maxWarnings = 10;
+const operations = { POST: 'create', PUT: 'update', PATCH: 'patch' } as const;
+
+interface Call {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly query: URLSearchParams;
+  readonly target: Target;
+  readonly subresource: string;
+  readonly body: Body;
+}
+
+interface Body {
+  readonly json: string;
+  /** Empty unless the body is an object. */
+  readonly fields: JsonObject;
+}
+
+/** The handler neither authenticates nor authorizes: give it only requests from the API server. */
+export function createShadowApi({ client, clock }: { readonly client: ApiClient; readonly clock: Clock }) {
+  const store = createTemplateStore(client, clock);
+  const cache = createTtlCache<readonly Kind[]>({ clock, capacity: 1, ttlMs: () => 1000 });
+  const custom = () => cache.get('', () => customShadowKinds(client));
+
+  const kindOf = async (plural: string, { fields }: Body): Promise<Kind | undefined> => {
+    const isNamed = (kind: Kind): boolean => kind.plural === plural;
+    const builtin = builtinShadowKinds().filter(isNamed);
+    const kinds = builtin.length > 0 ? builtin : (await custom()).filter(isNamed);
+    return (
+      kinds.find(({ group, apiVersion }) => group === kinds[0]?.group && apiVersion === fields['apiVersion']) ??
+      kinds[0]
+    );
+  };
+
+  const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    const [path = '', ...search] = (request.url ?? '').split('?');
+    if (path === root) return sendJson(response, 200, shadowDiscovery([...builtinShadowKinds(), ...(await custom())]));
+    const [, namespace = '', plural = '', encodedName = '', subresource = ''] =
+      route.exec(path.slice(root.length)) ?? [];
+    const name = unescape(encodedName);
+    const body = await readBody(request);
+    const kind = await kindOf(plural, body);
+    const isList = request.method === 'GET' && name === '';
+    const isInScope = kind?.namespaced ? namespace !== '' || isList : namespace === '';
+    if (!path.startsWith(root) || !kind || !isInScope || /[/%]|^\.\.?$/.test(name)) throw unknownResource();
+    const call = {
+      request,
+      response,
+      query: new URLSearchParams(search.join('?')),
+      target: { kind, namespace, name },
+      subresource,
+      body,
+    };
+    if (isList) return listOrWatch(store, call);
+    sendJson(response, request.method === 'POST' ? 201 : 200, await answer(store, call));
+  };
+
+  return (request: IncomingMessage, response: ServerResponse): Promise<void> =>
+    serve(request, response).catch((error: unknown) => {
+      const { status } = error instanceof ApiError ? error : internalError(error);
+      if (response.headersSent) response.end(`${JSON.stringify({ type: 'ERROR', object: status })}\n`);
+      else sendJson(response, status.code ?? 500, status);
+    });
+}
+
+async function readBody(request: IncomingMessage): Promise<Body> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>)
+    if ((size += chunk.length) <= bodyMaxBytes) chunks.push(chunk);
+  if (size > bodyMaxBytes) throw requestEntityTooLarge(`limit is ${bodyMaxBytes}`);
+  const bytes = Buffer.concat(chunks);
+  try {
+    const json = isProtobuf(bytes) ? JSON.stringify(decodeProtobuf(bytes)) : bytes.toString();
+    const value = json && parseJson(json);
+    return { json, fields: isRecord(value) ? value : {} };
+  } catch (error) {
+    throw badRequest(`the body must be JSON or protobuf: ${messageOf(error)}`, error);
+  }
+}
+
+async function answer(
+  store: TemplateStore,
+  { request, response, query, target, subresource, body }: Call,
+): Promise<unknown> {
+  const { method = '', headers } = request;
+  const part = servedPart(target.kind, subresource);
+  if (!part) throw unknownResource();
+  if ((method === 'POST') !== (target.name === '')) throw methodNotAllowed(resourceOf(target), method);
+  if (method === 'GET')
+    return subresource ? part.view(target.kind.resource.defaults(await store.get(target))) : store.get(target);
+  if (method === 'DELETE' && !subresource) {
+    const options = body.fields as DeleteOptions;
+    return store.delete(target, options, { dryRun: query.has('dryRun') || Boolean(options.dryRun?.length) });
+  }
+  if (method !== 'POST' && method !== 'PUT' && method !== 'PATCH') throw methodNotAllowed(resourceOf(target), method);
+  const warnings = new Set<string>();
+  const validation = query.get('fieldValidation');
+  const written = await store.write(
+    {
+      operation: operations[method],
+      target,
+      subresource,
+      body: body.json,
+      contentType: headers['content-type'] ?? '',
+      fieldManager: query.get('fieldManager') ?? headers['user-agent']?.split('/')[0] ?? '',
+      force: queryFlag(query, 'force') ?? false,
+      fieldValidation: validation === 'Strict' || validation === 'Ignore' ? validation : 'Warn',
+      warn: (text) => warnings.add(`299 - ${JSON.stringify(text.slice(0, 256).replace(/[^ -~]/g, '?'))}`),
+    },
+    { dryRun: query.has('dryRun') },
+  );
+  response.setHeader('warning', [...warnings].slice(0, maxWarnings));
+  return written;
+}
+
+async function listOrWatch(store: TemplateStore, { response, query, target }: Call): Promise<void> {
+  const closed = new AbortController();
+  response.once('close', () => closed.abort());
+  if (response.destroyed) return;
+  const { signal } = closed;
+  const [labelSelector, fieldSelector, resourceVersion] = ['labelSelector', 'fieldSelector', 'resourceVersion'].map(
+    (name) => query.get(name) ?? undefined,
+  );
+  const options = { labelSelector, fieldSelector, resourceVersion, signal };
+  if (!queryFlag(query, 'watch')) return sendJson(response, 200, await store.list(target, options));
+  if (queryFlag(query, 'sendInitialEvents'))
+    throw badRequest('sendInitialEvents is not supported: list, and then watch');
+  response.writeHead(200, { 'content-type': 'application/json' }).flushHeaders();
+  for await (const event of store.watch(target, {
+    ...options,
+    timeoutSeconds: Number(query.get('timeoutSeconds')) || undefined,
+  })) {
+    if (!response.write(`${JSON.stringify(event)}\n`)) await once(response, 'drain', { signal });
+  }
+  response.end();
+}

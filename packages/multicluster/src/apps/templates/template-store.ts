@@ -1,0 +1,159 @@
+/** The verbs of the shadow API, on Manifests. A caller was authorized for one resource and namespace, and is shown no other template. */
+import {
+  type DeleteOptions,
+  type Kind,
+  type KubeObject,
+  type Target,
+  type WriteRequest,
+  builtinKinds,
+  conflict,
+  deleted,
+  matchesFields,
+  matchesLabels,
+  notFound,
+  objectWrite,
+  parseFieldSelector,
+  parseLabelSelector,
+  requestEntityTooLarge,
+  resourceOf,
+  storedIfUnchanged,
+} from '@flotilla/api';
+import {
+  type ApiClient,
+  type ListOptions,
+  type WatchEvent,
+  type WatchOptions,
+  isAlreadyExists,
+  isConflict,
+  unlessNotFound,
+} from '@flotilla/api-client';
+import { type Clock, createTtlCache, systemRandomness } from '@flotilla/base';
+import { groupKindOf } from '../kinds/feed.ts';
+import { type Manifest, manifests, reservedNamespace } from '../kinds/objects.ts';
+import { configLabel, manifestName, manifestOf, storedBytes, templateIn } from './manifest.ts';
+import { asTemplate } from './shadow-kinds.ts';
+
+const maxAttempts = 5;
+/** No ResourceQuota counts templates, and the hub keeps all in memory. */
+const namespaceMaxMiB = 32;
+
+export type TemplateStore = ReturnType<typeof createTemplateStore>;
+
+export function createTemplateStore(client: ApiClient, clock: Clock) {
+  const stored = client.resource(manifests);
+  const find = async (target: Target): Promise<Manifest | undefined> => {
+    const manifest = await unlessNotFound(stored.get(manifestName(target.kind.plural, target)));
+    if (manifest && !belongsTo(target, manifest))
+      throw conflict(resourceOf(target), target.name, 'its Manifest holds another template');
+    return manifest;
+  };
+  const get = async (target: Target): Promise<KubeObject> => {
+    const manifest = await find(target);
+    if (!manifest) throw notFound(resourceOf(target), target.name);
+    return templateIn(manifest);
+  };
+
+  const usages = createTtlCache<{ bytes: number }>({ clock, capacity: 1000, ttlMs: () => 5000 });
+  /** Approximate: deletions, and writes through other servers, are seen a few seconds late. */
+  const charge = async (target: Target, bytes: number): Promise<void> => {
+    if (bytes <= 0 || target.namespace === '') return;
+    const usage = await usages.get(target.namespace, async () => {
+      const { items } = await stored.list({
+        namespace: reservedNamespace,
+        labelSelector: `${configLabel('namespace')}=${target.namespace}`,
+      });
+      return { bytes: items.reduce((sum, { template }) => sum + storedBytes(template), 0) };
+    });
+    if (usage.bytes + bytes > namespaceMaxMiB * 2 ** 20)
+      throw requestEntityTooLarge(`the templates of a namespace may have ${namespaceMaxMiB} MiB`);
+    usage.bytes += bytes;
+  };
+
+  const write = async (
+    request: WriteRequest,
+    options: { readonly dryRun: boolean },
+    attempt = 1,
+  ): Promise<KubeObject> => {
+    const { target, operation } = request;
+    const manifest = operation === 'create' ? undefined : await find(target);
+    // A patch that names no version is meant for the one that the template is in.
+    const kind =
+      (manifest && !request.body.includes(`"${target.kind.apiVersion}"`) && versionOf(manifest, target.kind)) ||
+      target.kind;
+    const change = objectWrite(
+      { ...request, target: { ...target, kind: asTemplate(kind) } },
+      { clock, randomness: systemRandomness },
+    );
+    const old = manifest && (builtinKinds.byType(manifest.template) ?? kind).toStored(templateIn(manifest));
+    const { object } = change.settle(old, change.propose(old));
+    if (old && storedIfUnchanged(object, old) === old) return change.view(old);
+    const next = manifestOf(kind.plural, kind.fromStored(object));
+    await charge(target, storedBytes(next.template) - (manifest ? storedBytes(manifest.template) : 0));
+    try {
+      const written = await (manifest
+        ? stored.update({ ...next, metadata: { ...manifest.metadata, ...next.metadata } }, options)
+        : stored.create(next, options));
+      return change.view(kind.toStored(templateIn(written)));
+    } catch (error) {
+      const isRace = operation !== 'create' && (isConflict(error) || isAlreadyExists(error));
+      if (isRace && attempt < maxAttempts) return write(request, options, attempt + 1);
+      throw error;
+    }
+  };
+
+  return {
+    get,
+    write,
+    async delete(target: Target, { preconditions }: DeleteOptions, options: { readonly dryRun: boolean }) {
+      const { uid = '' } = (await get(target)).metadata;
+      await stored.delete(
+        manifestName(target.kind.plural, target),
+        { preconditions: { uid, ...preconditions } },
+        options,
+      );
+      return deleted(resourceOf(target), target.name, uid);
+    },
+    async list(target: Target, options: ListOptions) {
+      const { isNamed, isLabeled } = filtersOf(target, options);
+      const { items, resourceVersion } = await stored.list({ ...options, ...scopeOf(target) });
+      const { apiVersion, listKind: kind } = target.kind;
+      return {
+        apiVersion,
+        kind,
+        metadata: { resourceVersion },
+        items: items.filter(isNamed).filter(isLabeled).map(templateIn),
+      };
+    },
+    /** The earlier labels of a template are unknown, so each change of one that does not match is sent as a deletion. */
+    async *watch(target: Target, options: WatchOptions): AsyncIterable<WatchEvent> {
+      const { isNamed, isLabeled } = filtersOf(target, options);
+      for await (const { type, object } of stored.watch({ ...options, ...scopeOf(target) })) {
+        if (type === 'BOOKMARK' || !isNamed(object)) continue;
+        if (isLabeled(object)) yield { type, object: templateIn(object) };
+        else if (type === 'MODIFIED') yield { type: 'DELETED', object: templateIn(object) };
+      }
+    },
+  };
+}
+
+function versionOf({ template }: Manifest, { resource }: Kind): Kind | undefined {
+  return resource.versions.find(({ apiVersion }) => apiVersion === template.apiVersion);
+}
+
+function belongsTo({ kind, namespace }: Target, { template }: Manifest): boolean {
+  return groupKindOf(template) === groupKindOf(kind) && (namespace === '' || template.metadata.namespace === namespace);
+}
+
+function scopeOf({ kind, namespace }: Target) {
+  const labelSelector = `${configLabel('kind')}=${kind.kind}${namespace && `,${configLabel('namespace')}=${namespace}`}`;
+  return { namespace: reservedNamespace, labelSelector, fieldSelector: undefined };
+}
+
+function filtersOf(target: Target, { labelSelector = '', fieldSelector = '' }: WatchOptions) {
+  const [labels, fields] = [parseLabelSelector(labelSelector), parseFieldSelector(fieldSelector, target.kind)];
+  return {
+    isNamed: (manifest: Manifest) =>
+      belongsTo(target, manifest) && matchesFields(fields, target.kind.resource, manifest.template),
+    isLabeled: ({ template }: Manifest) => matchesLabels(labels, template.metadata.labels),
+  };
+}

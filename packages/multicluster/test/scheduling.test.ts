@@ -1,0 +1,221 @@
+import { deployments, jobs, nodes } from '@flotilla/api';
+import { subscriptions } from '@flotilla/multicluster/apps';
+import t from 'tap';
+import { merge, startFleet, web, workload } from './fleet.ts';
+
+const weighted = (weights: Record<string, number>) => ({
+  schedulingStrategy: 'Dividing' as const,
+  subscribers: Object.entries(weights).map(([name, weight]) => ({
+    clusterAffinity: { matchLabels: { name } },
+    weight,
+  })),
+});
+const evenly = { schedulingStrategy: 'Dividing', subscribers: [{ clusterAffinity: {}, weight: 1 }] } as const;
+const dynamic = { schedulingStrategy: 'Dividing', dividingScheduling: { type: 'Dynamic' } } as const;
+const node = (name: string, cpu: string, spec = {}) => ({
+  apiVersion: 'v1',
+  kind: 'Node',
+  metadata: { name },
+  spec,
+  status: { allocatable: { cpu, pods: '110' } },
+});
+const evict = { key: 'off', effect: 'NoExecute' };
+
+t.test('replication gives each cluster everything, sums the status, and then rests', async (t) => {
+  const { subscribe, replicas, status, server, children, clock, hub } = await startFleet(t);
+  await subscribe([workload({ replicas: 2 })]);
+  t.strictSame(await replicas(), [2, 2, 2]);
+  t.hasStrict(await status(), {
+    bindingClusters: ['clusternet-a/a', 'clusternet-b/b', 'clusternet-c/c'],
+    completedReleases: 3,
+    conditions: [{ type: 'Ready', status: 'True' }],
+    aggregatedStatuses: [
+      {
+        feedStatusSummary: { available: true, replicaStatus: { readyReplicas: 6 } },
+        feedStatusDetails: [{ clusterName: 'a' }],
+      },
+    ],
+  });
+  const revisions = () => [server, children[0].server].map(({ history }) => history.revision);
+  const before = revisions();
+  for (const part of [hub, children[0].agent]) await part.stop().then(part.start);
+  await clock.advance(10_000);
+  t.strictSame(revisions(), before, 'restarts change nothing');
+  let calls = 0;
+  server.intercept = children[0].server.intercept = () => void calls++;
+  await clock.advance(200_000);
+  t.equal(calls, 0);
+});
+
+t.test('weights divide, and the rest goes to the heaviest', async (t) => {
+  const { subscribe, store, replicas, status } = await startFleet(t);
+  await subscribe([workload()], weighted({ a: 1, b: 2 }));
+  t.strictSame((await status())?.replicas, { 'apps/v1/Deployment/shop/web': [2, 4] });
+  await store(workload({ replicas: 8 }));
+  t.strictSame(await replicas(), [2, 6, undefined]);
+  await subscribe([workload()], weighted({ b: 0, c: 0 }));
+  t.strictSame(await replicas(), [undefined, 6, 6]);
+  t.match((await status())?.conditions[1], { type: 'FieldsIgnored', message: 'no subscriber has a weight' });
+});
+
+t.test('free capacity divides node by node, and running replicas stay', async (t) => {
+  const {
+    subscribe,
+    store,
+    replicas,
+    condition,
+    clock,
+    children: [a, b, c],
+  } = await startFleet(t);
+  for (const one of [node('1', '1900m'), node('2', '2900m')]) await a.client.resource(nodes).create(one);
+  await b.client.resource(nodes).create(node('1', '6'));
+  await c.client.resource(nodes).create(node('1', '100', { taints: [evict] }));
+  await subscribe([workload()], dynamic);
+  t.strictSame(await replicas(), [2, 4, 0]);
+  await store(workload({ replicas: 12 }));
+  t.strictSame(await replicas(), [3, 6, 0]);
+  t.match(await condition(), { reason: 'Unschedulable', message: 'take 3 of' });
+  await c.client.resource(nodes).create(node('2', '100'));
+  await clock.advance(20_000);
+  t.strictSame(await replicas(), [3, 6, 3]);
+  await b.lose();
+  t.strictSame(await replicas(), [3, 6, 9]);
+  await b.recover();
+  await store(workload({ replicas: 4 }));
+  t.strictSame(await replicas(), [1, 2, 1]);
+});
+
+t.test('a child that predicts nothing holds up no other', async (t) => {
+  const {
+    subscribe,
+    replicas,
+    settle,
+    children: [a, b],
+  } = await startFleet(t);
+  await a.client.resource(nodes).create(node('1', '8'));
+  await b.agent.stop();
+  await subscribe([workload()], dynamic).then(settle).then(settle);
+  t.strictSame(await replicas(), [6, undefined, 0]);
+});
+
+t.test("a lost cluster's replicas are added elsewhere, and return only when they are ready", async (t) => {
+  const {
+    subscribe,
+    replicas,
+    condition,
+    settle,
+    hub,
+    children: [, , c],
+  } = await startFleet(t);
+  await subscribe([workload()], evenly);
+  await c.lose();
+  t.strictSame(await replicas(), [3, 3, 2]);
+  t.match(await condition(), { reason: 'ClusterLost' });
+  await hub.stop().then(hub.start);
+  await c.controller.stop();
+  await merge(c.client, deployments, web, { status: { availableReplicas: 0 } }, { subresource: 'status' });
+  await c.taint();
+  t.strictSame(await replicas(), [3, 3, 2], 'the report from before the loss is not believed');
+  await c.recover();
+  t.strictSame(await replicas(), [3, 3, 2]);
+  c.controller.start();
+  await settle();
+  t.strictSame(await replicas(), [2, 2, 2]);
+  t.match(await condition(), { status: 'True' });
+});
+
+t.test('StatefulSets move only when a person says so', async (t) => {
+  const {
+    subscribe,
+    statefulReplicas,
+    addChild,
+    children: [, , c],
+  } = await startFleet(t);
+  await subscribe([workload({ kind: 'StatefulSet' })], evenly);
+  const d = await addChild('d');
+  await c.lose();
+  t.strictSame(await statefulReplicas(), [2, 2, 2]);
+  await d.taint(evict);
+  await c.taint(evict);
+  t.strictSame(await statefulReplicas(), [3, 3, 2]);
+  c.agent.start();
+  await c.taint(evict);
+  t.strictSame(await statefulReplicas(), [3, 3, undefined]);
+});
+
+t.test("a subgroup's stand-in gets the Deployment, but not the Job", async (t) => {
+  const {
+    subscribe,
+    replicas,
+    children: [a, b, c],
+  } = await startFleet(t);
+  const job = {
+    apiVersion: 'batch/v1',
+    kind: 'Job',
+    metadata: web,
+    spec: { template: workload({ pod: { restartPolicy: 'Never' } }).spec.template },
+  };
+  await b.taint({ key: 'new', effect: 'NoSchedule' });
+  await subscribe([workload(), job], {
+    ...evenly,
+    schedulingBySubGroup: true,
+    subscribers: [{ ...evenly.subscribers[0], subGroupStrategy: { minClusters: 1 } }],
+  });
+  await a.client.resource(jobs).delete(web, { propagationPolicy: 'Background' });
+  await a.lose();
+  t.strictSame([await replicas(), await c.get(jobs)], [[6, undefined, 6], undefined]);
+  await a.recover();
+  t.strictSame(await replicas(), [6, undefined, undefined]);
+  t.equal(await a.get(jobs), undefined, 'a deleted Job does not run again');
+});
+
+t.test('a rollout stops at the first unhealthy cluster, and a fix goes there first', async (t) => {
+  const {
+    subscribe,
+    store,
+    images,
+    replicas,
+    condition,
+    hub,
+    settle,
+    children: [a, b],
+  } = await startFleet(t);
+  await subscribe([workload()], { ...evenly, rollout: {} });
+  await a.lose();
+  await store(workload({ image: 'bad' }));
+  t.strictSame(await images(), ['v1', 'bad', 'v1']);
+  t.match(await condition(), { status: 'False', message: 'cluster b: Deployment shop/web: 0 of 3' });
+  await hub.stop().then(hub.start);
+  await a.recover();
+  await store(workload({ image: 'bad-too' }));
+  t.strictSame(await images(), ['v1', 'bad-too', 'v1']);
+  await b.lose();
+  t.strictSame(
+    [await images(), await replicas()],
+    [
+      ['v1', 'bad-too', 'v1'],
+      [3, 2, 3],
+    ],
+    'failover goes on, with the old version',
+  );
+  await b.recover();
+  await store(workload({ image: 'v2' })).then(settle);
+  t.strictSame(
+    [await images(), await replicas()],
+    [
+      ['v2', 'v2', 'v2'],
+      [2, 2, 2],
+    ],
+  );
+  await subscribe([workload({ image: 'bad' })], { ...evenly, rollout: { maxConcurrentClusters: 2 } });
+  t.strictSame(await images(), ['bad', 'bad', 'v2']);
+});
+
+t.test('what is not honored is rejected', async (t) => {
+  const { apply } = await startFleet(t);
+  const write = (spec: object) => apply(subscriptions, web, { spec: { feeds: [], ...evenly, ...spec } });
+  await t.rejects(write({ priority: 1 }), /priority/);
+  await t.rejects(write({ schedulerName: 'other' }), /Unsupported value/);
+  await t.rejects(write({ dividingScheduling: { dynamicDividing: { strategy: 'Binpack' } } }), /Binpack/);
+  await t.rejects(write({ schedulingBySubGroup: true }), /needs a subGroupStrategy/);
+});

@@ -1,0 +1,280 @@
+/** Templates, tenants and charts on a default `flotilla up` that is its own child, with the real kubectl and helm. */
+import { once } from 'node:events';
+import { copyFileSync, mkdirSync, mkdtempSync, chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import {
+  type KubeObject,
+  clusterRoles,
+  configMaps,
+  deepEqual,
+  deployments,
+  horizontalPodAutoscalers,
+  jobs,
+  secrets,
+  services,
+} from '@flotilla/api';
+import { type ResourceType, createApiClient, isForbidden, loadKubeconfig } from '@flotilla/api-client';
+import type { JsonObject } from '@flotilla/base';
+import { sized } from '@flotilla/base/test/support/test-run';
+import * as addon from '@flotilla/multicluster';
+import * as apps from '@flotilla/multicluster/apps';
+import t from 'tap';
+import { kubernetesProgram, skipWithout } from '../../tools/programs.ts';
+import { runCommand, startCluster } from '../support/cluster.ts';
+import { missingTools } from '../support/tools.ts';
+import { until } from '../support/until.ts';
+
+const web = { namespace: 'shop', name: 'web' };
+const shadow = <T extends KubeObject>(type: ResourceType<T>): ResourceType<T> => ({
+  ...type,
+  group: 'shadow',
+  version: 'v1alpha1',
+});
+const app = (kind: string, metadata: KubeObject['metadata'], spec: object) => ({
+  apiVersion: 'apps.clusternet.io/v1alpha1',
+  kind,
+  metadata,
+  spec,
+});
+const subscription = (name: string, ...feeds: readonly KubeObject[]) =>
+  app('Subscription', { ...web, name }, { subscribers: [{ clusterAffinity: {} }], feeds: feeds.map(apps.feedOf) });
+const secret = (namespace: string) => ({
+  apiVersion: 'v1',
+  kind: 'Secret',
+  metadata: { namespace, name: 'key' },
+  stringData: { username: 'me', password: 'secret' },
+});
+const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
+
+const chartFiles = {
+  'Chart.yaml': '{apiVersion: v2, name: greeter, version: 1.0.0}',
+  'values.yaml': '{greeting: hello, extra: default}',
+  'templates/map.yaml':
+    'apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {{ .Release.Name }}\n  annotations:\ndata: {{ toJson .Values }}',
+  'crds/boat.yaml': `apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: boats.example.com}
+spec:
+  group: example.com
+  scope: Namespaced
+  names: {kind: Boat, plural: boats}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, properties: {masts: {type: integer}}}}}]`,
+};
+
+t.test('a parent', { skip: missingTools('kubectl') || skipWithout('kubernetes') }, async (t) => {
+  // The cluster's user can't read the directory of the tools.
+  const cwd = mkdtempSync(join(tmpdir(), 'flotilla-charts-'));
+  t.teardown(() => rmSync(cwd, { recursive: true }));
+  chmodSync(cwd, 0o755);
+  copyFileSync(process.env['HELM'] ?? kubernetesProgram('helm'), join(cwd, 'helm'));
+  const cluster = await startCluster(t, { isDefault: true, env: { PATH: `${cwd}:${process.env['PATH']}` } });
+  const access = { ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' } as const;
+  const admin = createApiClient(access);
+  t.teardown(() => admin.close());
+  const kubectl = (line: string) => cluster.kubectl('-n', 'shop', ...line.split(' '));
+  const options = { namespace: 'shop', report: () => undefined };
+  const apply = (...objects: readonly JsonObject[]) => apps.applyToClusters(admin, objects, options);
+  const conditionOf = async (name: string) =>
+    (await admin.resource(apps.subscriptions).get({ ...web, name })).status?.conditions[0];
+  const untilReady = (name: string) =>
+    until(`${name} is ready`, async () => (await conditionOf(name))?.status === 'True').catch(async () =>
+      t.fail(`${(await conditionOf(name))?.message}`),
+    );
+
+  await kubectl('create namespace shop');
+  const invitation = (await cluster.flotilla('clusters', 'invite')).stdout.trim().split(' ').at(-1) ?? '';
+  t.match(await cluster.flotilla('clusters', 'join', invitation, '--name', 'self'), { code: 0 });
+
+  await t.test('templates are validated, stored without defaults, and run nowhere', async (t) => {
+    const template = { metadata: { labels: web }, spec: { containers: [{ name: 'main', image: 'none' }] } };
+    const deployment = {
+      apiVersion: 'apps/v1',
+      kind: 'Deployment',
+      metadata: web,
+      spec: { selector: { matchLabels: web }, template },
+    };
+    const job = {
+      apiVersion: 'batch/v1',
+      kind: 'Job',
+      metadata: web,
+      spec: { template: { spec: { ...template.spec, restartPolicy: 'Never' } } },
+    };
+    const service = { apiVersion: 'v1', kind: 'Service', metadata: web, spec: { ports: [{ port: 80 }] } };
+    const role = { apiVersion: clusterRoles.apiVersion, kind: 'ClusterRole', metadata: { name: 'shop:viewer' } };
+    const scaler = {
+      apiVersion: 'autoscaling/v1',
+      kind: 'HorizontalPodAutoscaler',
+      metadata: web,
+      spec: {
+        maxReplicas: 2,
+        targetCPUUtilizationPercentage: 50,
+        scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' },
+      },
+    };
+    await apply(deployment, job, service, role, scaler);
+    const templates = admin.resource(shadow(deployments));
+    const { metadata, spec } = await templates.get(web);
+    t.strictSame([spec.replicas, spec.template.spec?.dnsPolicy], [undefined, undefined]);
+    t.equal((await admin.resource(shadow(services)).get(web)).spec.type, undefined);
+    t.strictSame((await admin.resource(shadow(horizontalPodAutoscalers)).get(web)).spec, scaler.spec);
+    t.equal((await admin.resource(shadow(jobs)).get(web)).spec.selector, undefined);
+    await t.rejects(admin.resource(deployments).get(web), /not found/);
+    await t.rejects(apply({ ...deployment, spec: { ...deployment.spec, replicas: -1 } }), /spec.replicas/);
+    await t.rejects(apply({ ...deployment, typo: 1 }), /typo/);
+    await t.rejects(apply({ ...deployment, kind: 'Boat' }), /skip-validating/);
+    await apply(deployment);
+    await templates.delete(web, { dryRun: ['All'] });
+    t.equal((await templates.get(web)).metadata.resourceVersion, metadata.resourceVersion);
+
+    t.match(await kubectl('scale deployments.shadow web --replicas=0'), { code: 0, stderr: /^$/ });
+    for await (const event of templates.watch({ ...web, resourceVersion: metadata.resourceVersion })) {
+      t.hasStrict(event, { type: 'MODIFIED', object: { kind: 'Deployment', spec: { replicas: 0 } } });
+      break;
+    }
+    await t.rejects(templates.update({ ...deployment, metadata, spec }), /has been modified/);
+    t.match(await kubectl('get clusterroles.shadow'), { stdout: 'shop:viewer' });
+    t.match(await kubectl('delete jobs.shadow web'), { code: 0, stdout: 'deleted' });
+    await apply(subscription('web', deployment, service, role));
+    await untilReady('web');
+    t.hasStrict((await admin.resource(services).get(web)).spec.ports, [{ targetPort: 80 }]);
+  });
+
+  await t.test('a tenant with all rights in its namespace reaches nothing of others', async (t) => {
+    await kubectl('create rolebinding tenant --clusterrole=cluster-admin --serviceaccount=shop:default');
+    const token = (await kubectl('create token default')).stdout.trim();
+    const tenant = createApiClient({ ...access, tls: { ca: access.tls?.ca ?? '' }, token });
+    t.teardown(() => tenant.close());
+    const write = (...objects: readonly JsonObject[]) => apps.applyToClusters(tenant, objects, options);
+    await apply(secret('bank'));
+    await write(secret('shop'), subscription('own', secret('shop')));
+    await untilReady('own');
+
+    const templates = tenant.resource(shadow(secrets));
+    t.strictSame(
+      (await templates.list(web)).items.map(({ metadata }) => metadata.namespace),
+      ['shop'],
+    );
+    await t.rejects(templates.list(), /forbidden/);
+    await t.rejects(write(secret('bank')), /forbidden/);
+    await t.rejects(
+      tenant.transport.create(
+        { group: 'shadow', version: 'v1alpha1', resource: 'secrets', namespace: 'shop' },
+        secret('bank'),
+        {},
+      ),
+      /does not match/,
+    );
+    await t.rejects(tenant.resource({ ...shadow(clusterRoles), namespaced: true }).list(web), /could not find/);
+    await t.rejects(write(subscription('own', secret('bank'))), /outside the Subscription's namespace/);
+    await t.rejects(write(subscription('own', secret(''))), /outside the Subscription's namespace/);
+    await t.rejects(write({ ...apps.manifestOf('secrets', secret('bank')), metadata: web }), /belong in the namespace/);
+    const fill = async (): Promise<void> => {
+      for (let i = 0; i < 40; i++)
+        await apply({
+          apiVersion: 'v1',
+          kind: 'ConfigMap',
+          metadata: { namespace: 'full', name: `${i}` },
+          data: { text: 'x'.repeat(1e6) },
+        });
+    };
+    if (sized({ small: false, full: true })) await t.rejects(fill(), /may have 32 MiB/);
+    const { apiVersion, kind, spec } = await addon.findChild(admin, 'self');
+    await t.rejects(write({ apiVersion, kind, metadata: web, spec }), /may write this kind/);
+    const chart = (namespace: string) =>
+      app('HelmChart', web, {
+        repo: 'https://thief.example',
+        chart: 'x',
+        targetNamespace: 'shop',
+        chartPullSecret: { namespace, name: 'key' },
+      });
+    await t.rejects(write(chart('shop')), /may write this kind/);
+    await kubectl('create clusterrole fleet --verb=create --resource=descriptions');
+    await kubectl('create clusterrolebinding fleet --clusterrole=fleet --serviceaccount=shop:default');
+    await write(chart('shop'));
+    await t.rejects(write(chart('bank')), /may not read the chartPullSecret/);
+  });
+
+  await t.test('a child writes only status, and reads no template', async (t) => {
+    const { token = '', namespace } = (await addon.readMembership(admin)) ?? {};
+    const child = createApiClient({ ...access, tls: { ca: access.tls?.ca ?? '' }, token });
+    t.teardown(() => child.close());
+    const [own] = (await child.resource(apps.descriptions).list({ namespace })).items;
+    const attempts = [
+      child.resource(apps.descriptions).patch(own?.metadata ?? web, merge({})),
+      child.resource(apps.manifests).list({ namespace: apps.reservedNamespace }),
+      child.resource(shadow(secrets)).list({ namespace: 'bank' }),
+      ...[apps.subscriptions, apps.bases, apps.localizations, apps.helmReleases].map(
+        ({ group, version, plural: resource }) =>
+          child.transport.create({ group, version, resource, namespace }, {}, {}),
+      ),
+    ];
+    t.strictSame(
+      await Promise.all(attempts.map((attempt) => attempt.catch(isForbidden))),
+      attempts.map(() => true),
+    );
+  });
+
+  await t.test('a chart of a private repository is installed, overridden, repaired and uninstalled', async (t) => {
+    for (const [name, text] of Object.entries(chartFiles)) {
+      mkdirSync(dirname(join(cwd, 'greeter', name)), { recursive: true });
+      writeFileSync(join(cwd, 'greeter', name), text);
+    }
+    t.match(await runCommand('sh', ['-c', './helm package greeter && ./helm repo index .'], { cwd }), { code: 0 });
+    const server = createServer(({ url = '', headers }, response) => {
+      if (headers.authorization === `Basic ${btoa('me:secret')}`) response.end(readFileSync(join(cwd, basename(url))));
+      else response.writeHead(401).end();
+    }).listen(0, '127.0.0.1');
+    t.teardown(() => void server.close());
+    await once(server, 'listening');
+    const repo = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const chart = app('HelmChart', web, {
+      repo,
+      chart: 'greeter',
+      targetNamespace: 'charts',
+      chartPullSecret: { name: 'key' },
+      replaceCRDs: true,
+      upgradeAtomic: true,
+    });
+    const values = (value: string) =>
+      app('Globalization', web, {
+        feed: apps.feedOf(chart),
+        overridePolicy: 'ApplyNow',
+        overrides: [{ type: 'Helm', value }],
+      });
+    const boat = {
+      apiVersion: 'example.com/v1',
+      kind: 'Boat',
+      metadata: { ...web, annotations: { 'apps.clusternet.io/skip-validating': 'true' } },
+    };
+    const [maps, at] = [admin.resource(configMaps), { ...web, namespace: 'charts' }];
+    const untilData = (data: object) =>
+      until(`the data is ${JSON.stringify(data)}`, async () => deepEqual((await maps.get(at)).data, data));
+    const releases = async () => (await admin.resource(apps.helmReleases).list()).items;
+
+    await apply(subscription('chart', chart, boat), chart, boat, values('greeting: ahoy'));
+    await untilReady('chart');
+    t.strictSame((await maps.get(at)).data, { extra: 'default', greeting: 'ahoy' });
+    t.hasStrict(await releases(), [{ status: { phase: 'deployed', version: 1 } }]);
+    await t.rejects(apply({ ...boat, metadata: web, masts: 'two' }), /masts/, 'the parent now knows the kind');
+
+    await maps.patch(at, merge({ data: { greeting: 'drift' } }));
+    await apply(values('{extra: null, token: ""}'));
+    await untilData({ greeting: 'hello', token: '' });
+    await until('the upgrade is reported', async () => (await releases())[0]?.status?.version === 2);
+    await maps.patch(at, merge({ data: { greeting: 'drift', token: 'injected' } }));
+    // An annotation spares the wait for the next poll.
+    for (const { metadata } of sized({ small: await releases(), full: [] }))
+      await admin.resource(apps.helmReleases).patch(metadata, merge({ metadata: { annotations: { poll: 'now' } } }));
+    await untilData({ greeting: 'hello', token: 'injected' });
+
+    const [release] = await releases();
+    t.equal(release?.status?.version, 2);
+    await apps.deleteFromClusters(admin, [subscription('chart')], options);
+    await until('the release is gone', async () => (await releases()).length === 0);
+    await t.rejects(maps.get(at), /not found/);
+    await t.rejects(admin.resource(secrets).get(release?.metadata ?? web), /not found/);
+  });
+});
