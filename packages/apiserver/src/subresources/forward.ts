@@ -59,8 +59,11 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
     },
   });
   const answered = answerOf(call);
-  if (isUpgrade) call.end();
-  else pipeline(Readable.from(request), call).catch((error: Error) => call.destroy(error));
+  if (isUpgrade) {
+    // No body follows, so the other server would take the next request on this connection for it.
+    if (call.hasHeader('content-length')) call.setHeader('content-length', 0);
+    call.end();
+  } else pipeline(Readable.from(framedBody(request, call)), call).catch((error: Error) => call.destroy(error));
   const { response, connection } = await answered;
   const { statusCode = 502 } = response;
   const mayNotLeadAway = isUpgrade || (rejectsRedirects && response.headers.location !== undefined);
@@ -74,6 +77,17 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
   pipeline(request.socket, connection).catch(() => connection.destroy());
   const upgraded = { connection: 'Upgrade', upgrade: response.headers.upgrade ?? '' };
   return { code: 101, headers: { ...passedOn(response.headers), ...upgraded }, chunks: chunks(connection) };
+}
+
+/**
+ * Node sends a body of unknown length without framing if the method is GET or DELETE. The other server would read it as a further
+ * request from us, with any user in its headers.
+ */
+async function* framedBody(body: Exchange['request'], call: ClientRequest): AsyncGenerator<unknown, void> {
+  for await (const chunk of body) {
+    if (!call.headersSent && !call.hasHeader('content-length')) call.setHeader('transfer-encoding', 'chunked');
+    yield chunk;
+  }
 }
 
 /** Asks another server to change the protocol. Returns undefined if it refuses. @throws ApiError ServiceUnavailable */
