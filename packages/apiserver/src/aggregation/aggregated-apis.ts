@@ -37,7 +37,7 @@ import { type AggregationNetwork, type ServerAccess, serverAccess } from './serv
 
 export interface AggregatedApi {
   readonly access: ServerAccess;
-  /** As its APIService says. */
+  /** True if its APIService says so, or it answered this server's last check: one peer that can't reach it must not stop all. */
   readonly isAvailable: boolean;
   /** Whether its discovery lists the resource, and the subresource unless that is empty. */
   lists(asked: { readonly resource: string; readonly subresource: string }): boolean;
@@ -250,7 +250,13 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     find(name) {
       if (followed.size === 0) return undefined;
       const one = followed.get(name);
-      return one && { access: one.access, isAvailable: isAvailable(one), lists: (asked) => lists(one.version, asked) };
+      return (
+        one && {
+          access: one.access,
+          isAvailable: one.version.isCurrent || isAvailable(one),
+          lists: (asked) => lists(one.version, asked),
+        }
+      );
     },
     async run(context) {
       const { signal } = context;

@@ -112,6 +112,34 @@ t.test(
   },
 );
 
+t.test('a chunked body stays a body, and does not become a request of another user', async (t) => {
+  const [host, port] = cluster.server.address.split(':');
+  for (const method of ['GET', 'DELETE']) {
+    const [path, headers] = [`${root}/things/a?chunked=${method}`, { 'transfer-encoding': 'chunked' }];
+    const tls = { ...cluster.admin, ca: cluster.authority.ca, servername: 'localhost' };
+    const request = httpsRequest({ ...tls, host, port, method, path, headers, agent: false });
+    request.end(`GET ${root}/things/smuggled HTTP/1.1\r\nhost: a\r\nx-remote-user: somebody\r\n\r\n`);
+    const [response] = (await once(request, 'response')) as [Duplex];
+    await once(response.resume(), 'end');
+    t.match(
+      server.asked.find(({ url }) => url === path),
+      { headers: { 'transfer-encoding': ['chunked'] } },
+    );
+  }
+  t.strictSame(
+    server.asked.filter(({ url }) => url?.includes('smuggled')),
+    [],
+  );
+});
+
+t.test("an API server that reaches the other server passes requests on, although one of its peers can't", async (t) => {
+  const conditions = [{ type: 'Available', status: 'False', reason: 'PeerFailed' }];
+  await client.patch(`${apiServices}/${name}/status`, { status: { conditions } });
+  for (let i = 0; i < 5; i++) t.equal((await client.get(`${root}/things/a`)).code, 200);
+  await client.patch(`${slices}/things-1`, { metadata: { labels: { asked: 'anew' } } });
+  await untilAvailability('Passed');
+});
+
 t.test('the other server cannot send a client elsewhere', async (t) => {
   const { code, headers, json } = await client.get(`${root}/things/moved`);
   t.equal(code, 503);
