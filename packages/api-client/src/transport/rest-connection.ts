@@ -16,7 +16,7 @@ export interface RestTls {
 }
 
 export interface RestConnectionOptions {
-  /** `https://host:port`, without a path. */
+  /** `https://host:port`. Behind a proxy it may have a path, which precedes that of each request. */
   readonly server: string;
   readonly tls?: RestTls | undefined;
   readonly token?: BearerToken | undefined;
@@ -44,6 +44,7 @@ const maxSockets = 100;
 export function openRestConnection(options: RestConnectionOptions): RestConnection {
   const { server, tls, token, userAgent } = options;
   const url = new URL(server);
+  const prefix = url.pathname.replace(/\/$/, '');
   const secure = url.protocol === 'https:';
   const agentOptions = { keepAlive: true, maxSockets, scheduling: 'lifo' as const };
   const agent = secure ? new https.Agent({ ...agentOptions, ...tlsOptions(tls) }) : new http.Agent(agentOptions);
@@ -51,7 +52,8 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
 
   const sendOnce = (request: RestRequest): Promise<http.IncomingMessage> =>
     new Promise((resolve, reject) => {
-      const { method, path, body, signal } = request;
+      const { method, body, signal } = request;
+      const path = prefix + request.path;
       const target = { protocol: url.protocol, hostname: bareHost(url), port: url.port, agent, method, path };
       const bodyHeaders = body && { 'content-type': body.type, 'content-length': Buffer.byteLength(body.text) };
       const call = (secure ? https : http).request({
@@ -59,8 +61,14 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
         headers: { ...headers, ...(token !== undefined && authorizationOf(token)), ...request.headers, ...bodyHeaders },
         ...(signal && { signal }),
       });
-      call.on('response', resolve);
+      let isAnswered = false;
+      call.on('response', (response) => {
+        isAnswered = true;
+        resolve(response);
+      });
       call.on('error', (error) => {
+        // The reader of the response gets this error. Nobody would await a retry.
+        if (isAnswered) return;
         const staleSocket = call.reusedSocket && method === 'GET' && !isAborted(signal);
         if (staleSocket) resolve(sendOnce(request));
         else reject(unreachable(server, error));

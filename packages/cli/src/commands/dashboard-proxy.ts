@@ -41,6 +41,8 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
   const { server: apiServer, tls, token } = access;
   if (!apiServer.startsWith('https://'))
     throw new OperatingError('DASHBOARD_UNUSABLE', `the server of ${kubeconfig} must begin with https://`);
+  if (new URL(apiServer).pathname !== '/')
+    throw new OperatingError('DASHBOARD_UNUSABLE', `the server of ${kubeconfig} must have no path`);
   const agent = new Agent({
     keepAlive: true,
     ca: tls?.ca,
