@@ -1,0 +1,139 @@
+/**
+ * The agent's link to its parent: a tunnel to one of its API servers, and a client of that same server. When the tunnel's heartbeat
+ * fails, both move to the next server, so no watch hangs on a dead connection.
+ */
+import { EventEmitter, once } from 'node:events';
+import type { Duplex } from 'node:stream';
+import { type ApiClient, type CallOptions, type Transport, clientOver, createApiClient } from '@flotilla/api-client';
+import {
+  type Clock,
+  type Logger,
+  OperatingError,
+  codeOf,
+  createBackoff,
+  isRecord,
+  messageOf,
+  sleep,
+  systemRandomness,
+  unlessAborted,
+} from '@flotilla/base';
+import { readJson } from '../clusters/json-http.ts';
+import { socketPath } from '../clusters/names.ts';
+import { accessAt } from '../membership/invitation.ts';
+import type { Membership } from '../membership/membership.ts';
+import { answerOf, apiSender } from '../tunnel/http.ts';
+import { runAgentEnd, tunnelProtocol } from '../tunnel/tunnel.ts';
+
+export interface LinkOptions {
+  readonly membership: Membership;
+  readonly onVisit: (connection: Duplex) => void;
+  /** Called when the parent has gained or lost API servers. */
+  readonly onServers: (servers: readonly string[]) => void;
+  /** Called when the reason why there is no link changes; with undefined when there is one again. */
+  readonly onProblem: ((problem: string | undefined) => void) | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+}
+
+export interface Link {
+  /** While the link is down, its calls wait. So informers resume at once, and not after a long backoff. */
+  readonly parent: ApiClient;
+  /** Keeps the link up until the signal is aborted. */
+  run(): Promise<void>;
+}
+
+const fieldManager = 'clusternet-agent';
+const upgradeTimeoutMs = 10_000;
+/** A parent that is restored from a backup may accept the credential again. */
+const revokedRetryMs = 30_000;
+
+export function createLink({ membership, onVisit, onServers, onProblem, clock, logger, signal }: LinkOptions): Link {
+  const events = new EventEmitter().setMaxListeners(0);
+  let current: Transport | undefined;
+  let { servers } = membership;
+
+  const stayAt = async (server: string, socket: Duplex): Promise<void> => {
+    const { transport } = createApiClient({ ...accessAt(server, membership), transport: 'rest', fieldManager });
+    current = transport;
+    events.emit('up');
+    const learn = (announced: readonly string[]): void => {
+      // Behind NAT or a load balancer, the parent's own addresses would lead elsewhere.
+      if (announced.includes(server) && announced.join() !== servers.join()) onServers((servers = announced));
+    };
+    try {
+      await runAgentEnd(socket, { onVisit, onServers: learn, clock, signal });
+    } finally {
+      current = undefined;
+      transport.close();
+    }
+  };
+
+  const run = async (): Promise<void> => {
+    const backoff = createBackoff({ initialMs: 100, maxMs: 2_000 }, systemRandomness);
+    const reported = new Map<string, string>();
+    let server = servers[Math.floor(systemRandomness.next() * servers.length)] ?? '';
+    for (; !signal.aborted; server = servers[(servers.indexOf(server) + 1) % servers.length] ?? '') {
+      try {
+        const socket = await openTunnel(server, membership, signal);
+        logger.info('connected to the parent', { server });
+        onProblem?.(undefined);
+        reported.clear();
+        backoff.reset();
+        await stayAt(server, socket);
+        throw new Error('the tunnel has closed');
+      } catch (error) {
+        if (signal.aborted) break;
+        const reason = messageOf(error);
+        if (reported.get(server) !== reason) {
+          reported.set(server, reason);
+          logger.warn('no link to the parent', { server, reason });
+          onProblem?.(`no link to the parent at ${server}: ${reason}`);
+        }
+        await sleep(clock, codeOf(error) === 'TOKEN_REJECTED' ? revokedRetryMs : backoff.nextMs(), signal);
+      }
+    }
+    onProblem?.(undefined);
+  };
+
+  const up = async (options: CallOptions): Promise<Transport> => {
+    while (!current) await once(events, 'up', { signal: options.signal ?? signal });
+    return current;
+  };
+  const transport: Transport = {
+    protocol: () => 'rest',
+    discover: async (options) => (await up(options)).discover(options),
+    get: async (ref, options) => (await up(options)).get(ref, options),
+    list: async (ref, options) => (await up(options)).list(ref, options),
+    async *watch(ref, options) {
+      yield* (await up(options)).watch(ref, options);
+    },
+    create: async (ref, body, options) => (await up(options)).create(ref, body, options),
+    update: async (ref, body, options) => (await up(options)).update(ref, body, options),
+    patch: async (ref, body, options) => (await up(options)).patch(ref, body, options),
+    delete: async (ref, body, options) => (await up(options)).delete(ref, body, options),
+    close: () => current?.close(),
+  };
+  return { parent: clientOver(transport, { fieldManager, fence: undefined }), run };
+}
+
+/** @throws OperatingError `TOKEN_REJECTED`; Error */
+export async function openTunnel(server: string, membership: Membership, signal: AbortSignal): Promise<Duplex> {
+  const sender = apiSender(accessAt(server, membership));
+  const call = sender.send({
+    path: socketPath(membership.name),
+    headers: { connection: 'Upgrade', upgrade: tunnelProtocol },
+  });
+  const timer = setTimeout(() => call.destroy(new Error('the server does not answer')), upgradeTimeoutMs);
+  try {
+    const { response, connection } = await unlessAborted(answerOf(call.end()), signal);
+    if (connection) return connection;
+    if (response.statusCode === 401)
+      throw new OperatingError('TOKEN_REJECTED', 'the parent has removed this cluster; run `flotilla clusters leave`');
+    const status = await readJson(response);
+    throw new Error(isRecord(status) ? String(status['message']) : `status ${response.statusCode}`);
+  } finally {
+    clearTimeout(timer);
+    sender.close();
+  }
+}

@@ -1,0 +1,83 @@
+/** Reports the child's version and capacity in its ManagedCluster: soon after a change, and otherwise every three minutes. */
+import { type Amounts, type Node, amountsOf, deepEqual, nodes, resourceListOf, sumOf, timestamp } from '@flotilla/api';
+import type { ApiClient, KubeconfigOptions, ObjectName } from '@flotilla/api-client';
+import { openRestConnection } from '@flotilla/api-client/rest';
+import { type Clock, type Logger, OperatingError, messageOf, sleep } from '@flotilla/base';
+import { readJson } from '../clusters/json-http.ts';
+import { type ClusterReport, managedClusters } from '../clusters/kinds.ts';
+
+const collectMs = 20_000;
+const reportMs = 180_000;
+
+export interface ReporterOptions {
+  readonly parent: ApiClient;
+  readonly cluster: ObjectName;
+  readonly child: ApiClient;
+  readonly access: KubeconfigOptions | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+}
+
+export async function runReporter({
+  parent,
+  cluster,
+  child,
+  access,
+  clock,
+  logger,
+  signal,
+}: ReporterOptions): Promise<void> {
+  let last: { readonly report: ClusterReport; readonly atMs: number } | undefined;
+  for (; !signal.aborted; await sleep(clock, collectMs, signal)) {
+    try {
+      const { items } = await child.resource(nodes).list({ resourceVersion: '0', signal });
+      const report = { ...capacityOf(items), ...(access && (await versionOf(access, signal))) };
+      const atMs = clock.monotonicMs();
+      if (last && deepEqual(report, last.report) && atMs - last.atMs < reportMs) continue;
+      const status = {
+        ...report,
+        heartbeatFrequencySeconds: reportMs / 1_000,
+        lastObservedTime: timestamp(clock.wallMs()),
+      };
+      const patch = { type: 'application/merge-patch+json', body: { status } } as const;
+      await parent.resource(managedClusters).patch(cluster, patch, { subresource: 'status', signal });
+      last = { report, atMs };
+    } catch (error) {
+      if (!signal.aborted) logger.warn('failed to report the status to the parent', { reason: messageOf(error) });
+    }
+  }
+}
+
+function capacityOf(all: readonly Node[]): ClusterReport {
+  const total = (field: 'capacity' | 'allocatable') => {
+    const sum = all.reduce<Amounts>((before, { status }) => sumOf(before, amountsOf(status?.[field])), new Map());
+    const { cpu = '0', memory = '0', pods = '0' } = resourceListOf(sum);
+    return { cpu, memory, pods };
+  };
+  const readiness = all.map(
+    ({ status }) => status?.conditions?.find(({ type }) => type === 'Ready')?.status ?? 'Unknown',
+  );
+  const count = (status: string): number => readiness.filter((one) => one === status).length;
+  return {
+    capacity: total('capacity'),
+    allocatable: total('allocatable'),
+    nodeStatistics: { readyNodes: count('True'), notReadyNodes: count('False'), unknownNodes: count('Unknown') },
+  };
+}
+
+export async function versionOf(
+  access: KubeconfigOptions,
+  signal: AbortSignal,
+): Promise<Pick<ClusterReport, 'k8sVersion' | 'platform'>> {
+  const connection = openRestConnection({ ...access, userAgent: 'flotilla' });
+  try {
+    const response = await connection.send({ method: 'GET', path: '/version', signal });
+    if (response.statusCode !== 200)
+      throw new OperatingError('API_UNREACHABLE', `${access.server}/version answers ${response.statusCode}`);
+    const { gitVersion, platform } = (await readJson(response)) as { gitVersion?: string; platform?: string };
+    return { k8sVersion: gitVersion, platform };
+  } finally {
+    connection.close();
+  }
+}

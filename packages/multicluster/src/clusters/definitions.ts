@@ -1,0 +1,80 @@
+/** The CustomResourceDefinitions of `kinds.ts`. All that a child can write is bounded. */
+import { managedClusters, registrationRequests } from './kinds.ts';
+import { column, count, definitionOf, listOf, objectOf, oneOf, rules, text } from './schema.ts';
+
+const immutable = rules({ rule: 'self == oldSelf', message: 'field is immutable' });
+const short = { type: 'string', maxLength: 256 };
+const time = { type: 'string', format: 'date-time' };
+const shortMap = { type: 'object', additionalProperties: short, maxProperties: 64 };
+
+const identity = {
+  clusterId: { type: 'string', pattern: '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$', maxLength: 36, ...immutable },
+  clusterType: oneOf('EdgeCluster', 'StandardCluster'),
+  syncMode: {
+    ...short,
+    default: 'Pull',
+    ...rules({ rule: "self == 'Pull'", message: 'only Pull is supported: the parent holds no credential of a child' }),
+  },
+};
+
+const requestSpec = objectOf(
+  {
+    ...identity,
+    // Shorter than an ID, so that a path may have either.
+    clusterName: { type: 'string', pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$', maxLength: 30 },
+    clusterNamespace: { type: 'string', pattern: '^clusternet-[-a-z0-9]*[a-z0-9]$', maxLength: 63 },
+    clusterLabels: shortMap,
+  },
+  'clusterId',
+  'clusterName',
+);
+const requestStatus = objectOf({
+  result: oneOf('Approved', 'Denied'),
+  errorMessage: text,
+  dedicatedNamespace: text,
+  managedClusterName: text,
+});
+
+const taint = objectOf(
+  { key: text, value: text, effect: oneOf('NoSchedule', 'NoExecute'), timeAdded: time },
+  'key',
+  'effect',
+);
+const condition = objectOf({
+  type: oneOf('Ready'),
+  status: short,
+  reason: short,
+  message: short,
+  lastTransitionTime: time,
+});
+const amounts = objectOf({ cpu: short, memory: short, pods: short });
+const clusterStatus = objectOf({
+  lastObservedTime: time,
+  heartbeatFrequencySeconds: count,
+  k8sVersion: short,
+  platform: short,
+  capacity: amounts,
+  allocatable: amounts,
+  nodeStatistics: objectOf({ readyNodes: count, notReadyNodes: count, unknownNodes: count }),
+  conditions: listOf(condition, 1),
+});
+
+export const clusterDefinitions = [
+  definitionOf(registrationRequests, {
+    schema: objectOf({ spec: { ...requestSpec, ...immutable }, status: requestStatus }, 'spec'),
+    shortNames: ['clsrr'],
+    columns: [column('Cluster', '.spec.clusterName'), column('Status', '.status.result')],
+  }),
+  definitionOf(managedClusters, {
+    schema: objectOf(
+      { spec: objectOf({ ...identity, taints: listOf(taint) }, 'clusterId'), status: clusterStatus },
+      'spec',
+    ),
+    shortNames: ['mcls'],
+    columns: [
+      column('Cluster ID', '.spec.clusterId'),
+      column('Kubernetes', '.status.k8sVersion'),
+      column('Ready', ".status.conditions[?(@.type=='Ready')].status"),
+    ],
+  }),
+];

@@ -1,0 +1,23 @@
+import { OperatingError, sleep, systemClock } from '@flotilla/base';
+
+const timeoutMs = 120_000;
+
+/**
+ * Polls until `read` returns a truthy value.
+ * @param what completes "timed out waiting for …"
+ * @throws OperatingError `TIMEOUT`
+ */
+export async function poll<T>(
+  what: string,
+  read: () => Promise<T | false | undefined>,
+  signal?: AbortSignal,
+): Promise<T> {
+  const deadlineMs = systemClock.monotonicMs() + timeoutMs;
+  for (let delayMs = 20; systemClock.monotonicMs() < deadlineMs; delayMs = Math.min(2 * delayMs, 500)) {
+    const value = await read();
+    if (value) return value;
+    await sleep(systemClock, delayMs, signal);
+    signal?.throwIfAborted();
+  }
+  throw new OperatingError('TIMEOUT', `timed out waiting for ${what}`);
+}

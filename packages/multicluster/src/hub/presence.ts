@@ -1,0 +1,72 @@
+/**
+ * Each hub renews a Lease that lists the children whose tunnels it holds. From these the other hubs learn where to relay a visit, and
+ * the leader which children are alive. A Lease counts only while it is seen to change, so no two clocks are compared.
+ */
+import { leases, microTimestamp } from '@flotilla/api';
+import { type ApiClient, createInformer } from '@flotilla/api-client';
+import type { Clock, Logger, TaskGroup } from '@flotilla/base';
+import { systemNamespace as namespace } from '../clusters/names.ts';
+import { heartbeatMs } from '../tunnel/tunnel.ts';
+
+export interface Presence {
+  /** `host:port` of the API server in front of the hub. */
+  readonly server: string;
+  /** The namespaces of its children. */
+  readonly children: ReadonlySet<string>;
+}
+
+const hubLabel = 'flotilla.dev/hub';
+const childrenAnnotation = 'flotilla.dev/children';
+const leaseMs = 3 * heartbeatMs;
+const forgetMs = 24 * 60 * 60_000;
+
+export async function publishPresence(
+  client: ApiClient,
+  { server, children }: Presence,
+  { identity, clock, signal }: { readonly identity: string; readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<void> {
+  const annotations = { [childrenAnnotation]: [...children].join() };
+  const metadata = { namespace, name: `hub-${identity}`, labels: { [hubLabel]: '' }, annotations };
+  const spec = {
+    holderIdentity: server,
+    leaseDurationSeconds: leaseMs / 1_000,
+    renewTime: microTimestamp(clock.wallMs()),
+  };
+  const body = { apiVersion: leases.apiVersion, kind: leases.kind, metadata, spec };
+  await client
+    .resource(leases)
+    .patch(metadata, { type: 'application/apply-patch+yaml', body, force: true }, { signal });
+}
+
+export interface Hubs {
+  /** The one that was last heard of comes first. */
+  alive(): readonly Presence[];
+  /** The API servers of all hubs, unless they have been down for a day. */
+  servers(): readonly string[];
+}
+
+export function followHubs(
+  client: ApiClient,
+  { group, clock, logger }: { readonly group: TaskGroup; readonly clock: Clock; readonly logger: Logger },
+): Hubs {
+  const informer = createInformer(client, leases, { namespace, labelSelector: hubLabel, clock, logger });
+  const seen = new Map<string, Presence & { readonly atMs: number }>();
+  informer.onChange({
+    updated(_, { metadata, spec }) {
+      const children = new Set(metadata.annotations?.[childrenAnnotation]?.split(','));
+      seen.set(metadata.name, { server: spec?.holderIdentity ?? '', children, atMs: clock.monotonicMs() });
+    },
+    deleted: ({ metadata }) => seen.delete(metadata.name),
+  });
+  informer.start(group);
+  return {
+    alive: () =>
+      [...seen.values()].filter(({ atMs }) => clock.monotonicMs() - atMs < leaseMs).sort((a, b) => b.atMs - a.atMs),
+    servers: () =>
+      informer
+        .list()
+        .filter(({ spec }) => clock.wallMs() - Date.parse(spec?.renewTime ?? '') < forgetMs)
+        .flatMap(({ spec }) => spec?.holderIdentity ?? [])
+        .sort(),
+  };
+}

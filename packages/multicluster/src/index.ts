@@ -1,0 +1,24 @@
+/** The add-on `multicluster`: joining and visiting. `@flotilla/multicluster/apps` has the parts that deploy. */
+export { type AgentOptions, kubeconfigFor, removeWork, startAgent } from './agent/agent.ts';
+export { openTunnel } from './agent/link.ts';
+export { versionOf } from './agent/report.ts';
+export {
+  type ManagedCluster,
+  clusterLabels,
+  isLost,
+  lostTaint,
+  managedClusters,
+  readyConditionOf,
+  registrationRequests,
+} from './clusters/kinds.ts';
+export { agentAddon, hubApis, parentAddon, socketPath } from './clusters/names.ts';
+export { startParentController } from './hub/controller.ts';
+export { startHub } from './hub/hub.ts';
+export { controllerRules, definitions, electionName, hubRegistration, installation } from './hub/installation.ts';
+export { publishPresence } from './hub/presence.ts';
+export { type JoinOptions, deregister, forgetParent, joinParent, untilConnected } from './membership/child.ts';
+export { accessAt, createInvitation, parseInvitation } from './membership/invitation.ts';
+export { type Membership, readMembership } from './membership/membership.ts';
+export { checkParent, enableParent, findChild, listChildren, removeChild } from './membership/parent.ts';
+export { multiplex } from './tunnel/multiplexer.ts';
+export { runAgentEnd } from './tunnel/tunnel.ts';

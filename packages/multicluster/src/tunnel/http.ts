@@ -1,0 +1,199 @@
+/** HTTP/1.1 with upgrades, as hub and agent serve and forward it. */
+import {
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  type RequestOptions,
+  type Server,
+  ServerResponse,
+} from 'node:http';
+import { Agent, request as httpsRequest } from 'node:https';
+import type { Socket } from 'node:net';
+import { type Duplex, finished, pipeline } from 'node:stream';
+import { ApiError, internalError, serviceUnavailable } from '@flotilla/api';
+import { type KubeconfigOptions, authorizationOf } from '@flotilla/api-client';
+import { OperatingError, messageOf } from '@flotilla/base';
+import { sendJson } from '../clusters/json-http.ts';
+
+export interface Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** The protocol to which the client wants to upgrade. */
+  readonly upgrade: string | undefined;
+}
+
+/** Passes plain requests and upgrades to one handler. Its errors are sent as a Status. */
+export function serve(server: Server, handle: (exchange: Exchange) => Promise<void>): void {
+  const run = (exchange: Exchange): void =>
+    void handle(exchange).catch((error: unknown) => {
+      const { code, status } = error instanceof ApiError ? error : internalError(error);
+      if (exchange.response.headersSent) exchange.response.destroy();
+      else sendJson(exchange.response, code, status);
+    });
+  server.on('request', (request, response) => run({ request, response, upgrade: undefined }));
+  server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
+    socket.on('error', () => socket.destroy());
+    if (head.length > 0) socket.unshift(head);
+    const response = new ServerResponse(request);
+    response.shouldKeepAlive = false;
+    try {
+      response.assignSocket(socket);
+    } catch {
+      // The upgrade was pipelined behind a request that is still being answered.
+      return void socket.destroy();
+    }
+    response.once('finish', () => socket.destroySoon());
+    run({ request, response, upgrade: request.headers.upgrade });
+  });
+}
+
+/** Sends 101, and returns the connection. */
+export function switchProtocols({ request, response }: Exchange, headers: OutgoingHttpHeaders): Duplex {
+  response.writeHead(101, { ...headers, connection: 'Upgrade' }).flushHeaders();
+  response.detachSocket(request.socket);
+  return request.socket;
+}
+
+export type Send = (
+  options: Pick<RequestOptions, 'method' | 'path'> & { headers: OutgoingHttpHeaders },
+) => ClientRequest;
+
+export interface ApiSender {
+  readonly send: Send;
+  close(): void;
+}
+
+const connectTimeoutMs = 5_000;
+const idleMs = 30_000;
+/** Time for one side of an upgraded connection to close after the other. */
+const lingerMs = 300_000;
+
+/** Sends to one API server with a credential, over verified TLS. @throws OperatingError `INVALID_SERVER` */
+export function apiSender({ server, tls, token }: KubeconfigOptions): ApiSender {
+  if (!tls || !server.startsWith('https://'))
+    throw new OperatingError(
+      'INVALID_SERVER',
+      `${server} must speak TLS, and needs a certificate authority to verify it`,
+    );
+  const { ca, cert, key, serverName } = tls;
+  const agent = new Agent({
+    ca,
+    cert,
+    key,
+    ...(serverName && { servername: serverName }),
+    keepAlive: true,
+    timeout: idleMs,
+  });
+  return {
+    send(options) {
+      const headers = { ...options.headers, ...(token !== undefined && authorizationOf(token)) };
+      return httpsRequest(server, { ...options, headers, agent }).once('socket', (socket) => {
+        if (!socket.connecting) return;
+        // Otherwise a watch would wait for ever on a server that has lost power.
+        socket.setKeepAlive(true, idleMs).setNoDelay();
+        const timer = setTimeout(() => socket.destroy(new Error('connection timed out')), connectTimeoutMs);
+        for (const event of ['secureConnect', 'close']) socket.once(event, () => clearTimeout(timer));
+      });
+    },
+    close: () => agent.destroy(),
+  };
+}
+
+export interface Answer {
+  readonly response: IncomingMessage;
+  /** Set if the server has switched protocols. */
+  readonly connection?: Duplex;
+}
+
+export function answerOf(call: ClientRequest): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    call.on('error', reject);
+    call.once('response', (response) => resolve({ response }));
+    call.once('upgrade', (response, connection, head) => {
+      connection.on('error', () => connection.destroy());
+      if (head.length > 0) connection.unshift(head);
+      resolve({ response, connection });
+    });
+  });
+}
+
+/** Only these cross the border between two clusters: no credential, cookie, identity or redirect. */
+const crossing =
+  /^(accept(-encoding)?|cache-control|content-(encoding|type)|etag|if-none-match|kubectl-.+|retry-after|sec-websocket-.+|user-agent|vary|warning|x-(accepted-)?stream-protocol-versions?)$/;
+/** A child's page must not run as one of the parent's origin, which also serves the dashboard. */
+const inert = { 'content-security-policy': 'sandbox', 'x-content-type-options': 'nosniff' };
+
+function crossingHeaders({ headersDistinct }: IncomingMessage): OutgoingHttpHeaders {
+  return Object.fromEntries(Object.entries(headersDistinct).filter(([name]) => crossing.test(name)));
+}
+
+/** Without these, Node sends the body of a GET or DELETE unframed, and the next server reads it as another request. */
+function framingOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
+  if (headers['transfer-encoding'] !== undefined) return { 'transfer-encoding': 'chunked' };
+  return { 'content-length': headers['content-length'] ?? 0 };
+}
+
+export interface NextHop {
+  /** For errors. */
+  readonly name: string;
+  readonly send: Send;
+  readonly path: string;
+  readonly headers: OutgoingHttpHeaders;
+}
+
+/**
+ * Streams a request to the next hop, and the response back. The connections are joined only after a 101 (CVE-2018-1002105).
+ * @throws ApiError ServiceUnavailable
+ */
+export async function forward(exchange: Exchange, { name, send, path, headers }: NextHop): Promise<void> {
+  const { request, response, upgrade } = exchange;
+  const framing = upgrade === undefined ? framingOf(request.headers) : { connection: 'Upgrade', upgrade };
+  const call = send({ method: request.method, path, headers: { ...crossingHeaders(request), ...framing, ...headers } });
+  response.once('close', () => response.writableFinished || call.destroy());
+  if (upgrade === undefined) request.pipe(call);
+  else call.end();
+  const { response: answer, connection } = await answerOf(call).catch((error: unknown) => {
+    throw serviceUnavailable(`error trying to reach ${name}: ${messageOf(error)}`);
+  });
+  if (connection && upgrade !== undefined) {
+    const client = switchProtocols(exchange, { ...crossingHeaders(answer), upgrade });
+    passOn(client, connection);
+    return passOn(connection, client);
+  }
+  const { statusCode = 0 } = answer;
+  if (statusCode < 200) {
+    (connection ?? answer).destroy();
+    throw serviceUnavailable(`${name} answered with status ${statusCode}`);
+  }
+  response.writeHead(statusCode, { ...crossingHeaders(answer), ...inert }).flushHeaders();
+  pipeline(answer, response, (error) => error && call.destroy());
+}
+
+/** When one side closes, the other still gets all that was sent: `pipeline` would drop the end of a command's output. */
+function passOn(from: Duplex, to: Duplex): void {
+  from.pipe(to);
+  finished(from, () => {
+    to.unpipe(from).resume().end();
+    const timer = setTimeout(() => to.destroy(), lingerMs).unref();
+    finished(to, () => clearTimeout(timer));
+  });
+}
+
+/** In this header a hub names the visitor and its groups, to an agent or to another hub. */
+const visitorHeader = 'x-flotilla-visitor';
+
+export interface Visitor {
+  /** Empty if the header is missing. */
+  readonly user: string;
+  readonly groups: string[];
+}
+
+export function visitorIn({ headersDistinct }: IncomingMessage): Visitor {
+  const [user = '', ...groups] = (headersDistinct[visitorHeader]?.[0] ?? '').split(',').map(decodeURIComponent);
+  return { user, groups };
+}
+
+export function headersOf({ user, groups }: Visitor): OutgoingHttpHeaders {
+  return { [visitorHeader]: [user, ...groups].map(encodeURIComponent).join() };
+}

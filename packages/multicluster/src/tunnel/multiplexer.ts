@@ -1,0 +1,154 @@
+/**
+ * Many streams over one connection, each with flow control of its own. A frame is a type (1 byte), a stream's ID (4), a length (4) and a
+ * payload. A peer that breaks a rule loses the connection.
+ *
+ * It is not Node's HTTP/2, whose native assertions can abort the process on an upgraded socket. That process is the parent's API server.
+ */
+import { Duplex } from 'node:stream';
+
+const types = { open: 1, data: 2, end: 3, reset: 4, credit: 5, message: 6 } as const;
+const headBytes = 9;
+const payloadMaxBytes = 64 * 1024;
+/** A `credit` frame allows this much more. A stream begins with four. */
+const creditBytes = 128 * 1024;
+const windowBytes = 4 * creditBytes;
+/** Tiny frames take more memory than their length. */
+const costOf = (payload: Buffer): number => payload.length + 128;
+
+export interface MultiplexerOptions {
+  /** Absent at the end that opens the streams. */
+  readonly onStream?: (stream: Duplex) => void;
+  readonly onMessage?: (text: string) => void;
+}
+
+export interface Multiplexer {
+  readonly streamCount: number;
+  open(): Duplex;
+  /** Sends a short text outside of all streams. */
+  tell(text: string): void;
+}
+
+type SendFrame = (type: number, payload?: Buffer, onWritten?: () => void) => void;
+
+/** All streams end with the socket. */
+export function multiplex(socket: Duplex, { onStream, onMessage }: MultiplexerOptions): Multiplexer {
+  const streams = new Map<number, Stream>();
+  let lastId = 0;
+  const senderOf =
+    (id: number): SendFrame =>
+    (type, payload = Buffer.alloc(0), onWritten) => {
+      const head = Buffer.alloc(headBytes, type);
+      head.writeUInt32BE(id, 1);
+      head.writeUInt32BE(payload.length, 5);
+      socket.write(Buffer.concat([head, payload]), onWritten);
+    };
+  const add = (id: number): Stream => {
+    const stream = new Stream(senderOf(id));
+    streams.set(id, stream);
+    return stream.on('error', () => stream.destroy()).once('close', () => streams.delete(id));
+  };
+  const receive = (type: number, id: number, payload: Buffer): void => {
+    if (type === types.message) onMessage?.(payload.toString());
+    else if (type === types.open && onStream && !streams.has(id)) onStream(add(id));
+    else if (streams.get(id)?.receive(type, payload) === false) socket.destroy();
+  };
+
+  let unread = Buffer.alloc(0);
+  socket.on('data', (chunk: Buffer) => {
+    unread = Buffer.concat([unread, chunk]);
+    while (unread.length >= headBytes && !socket.destroyed) {
+      const [frame, end] = [unread, headBytes + unread.readUInt32BE(5)];
+      if (end > headBytes + payloadMaxBytes) return void socket.destroy();
+      if (end > frame.length) return;
+      unread = frame.subarray(end);
+      receive(frame.readUInt8(0), frame.readUInt32BE(1), frame.subarray(headBytes, end));
+    }
+  });
+  socket.once('end', () => socket.destroy());
+  socket.once('close', () => streams.forEach((stream) => stream.destroy()));
+  return {
+    get streamCount() {
+      return streams.size;
+    },
+    open() {
+      senderOf(++lastId)(types.open);
+      return add(lastId);
+    },
+    tell: (text) => senderOf(0)(types.message, Buffer.from(text)),
+  };
+}
+
+class Stream extends Duplex {
+  readonly #send: SendFrame;
+  #sendableBytes = windowBytes;
+  /** Received, and not yet credited to the peer. */
+  #owedBytes = 0;
+  #blockedWrite: (() => void) | undefined;
+  #peer: 'open' | 'ended' | 'gone' = 'open';
+
+  constructor(send: SendFrame) {
+    super();
+    this.#send = send;
+  }
+
+  /** Returns false for a frame that breaks a rule. */
+  receive(type: number, payload: Buffer): boolean {
+    switch (type) {
+      case types.data:
+        this.#owedBytes += costOf(payload);
+        if (this.#peer !== 'open' || this.#owedBytes > windowBytes) return false;
+        // A copy, so that a small payload does not keep a large buffer alive.
+        if (this.push(Buffer.from(payload))) this._read();
+        return true;
+      case types.end:
+        this.#peer = 'ended';
+        this.push(null);
+        return true;
+      case types.reset:
+        // After an orderly end, the reader still gets all that has arrived.
+        if (this.#peer !== 'ended' || this.readableEnded) this.destroy();
+        else this.once('end', () => this.destroy());
+        this.#peer = 'gone';
+        return true;
+      case types.credit: {
+        const write = this.#blockedWrite;
+        this.#blockedWrite = undefined;
+        this.#sendableBytes += creditBytes;
+        write?.();
+        return true;
+      }
+      default:
+        return false;
+    }
+  }
+
+  /** Node's HTTP calls it after a response. Without it, the stream would stay until the peer ends it. */
+  destroySoon(): void {
+    this.end(() => this.destroy());
+  }
+
+  override _read(): void {
+    for (; this.#owedBytes >= creditBytes; this.#owedBytes -= creditBytes) this.#send(types.credit);
+  }
+
+  override _write(chunk: Buffer, encoding: string, done: () => void): void {
+    if (chunk.length === 0 || this.destroyed) return done();
+    const payload = chunk.subarray(0, payloadMaxBytes);
+    if (costOf(payload) > this.#sendableBytes) {
+      this.#blockedWrite = () => this._write(chunk, encoding, done);
+      return;
+    }
+    this.#sendableBytes -= costOf(payload);
+    this.#send(types.data, payload, () => this._write(chunk.subarray(payload.length), encoding, done));
+  }
+
+  override _final(done: () => void): void {
+    this.#send(types.end);
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#send(types.reset);
+    done(error);
+  }
+}
