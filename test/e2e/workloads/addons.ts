@@ -40,10 +40,10 @@ export async function testAddons(t: Test, cluster: Cluster): Promise<void> {
   t.ok(await servesIngress());
 
   await t.test('a disabled add-on stops serving, and its users are told how to enable it', async (t) => {
-    t.match(await addons('disable', 'nginx'), { code: 1, stderr: /nginx.*dashboard, ingress, metrics, storage/ });
+    t.match(await addons('disable', 'nginx'), { code: 1, stderr: /nginx.*dashboard, ingress, metrics, .*storage/ });
     await addons('disable', 'ingress');
     await addons('disable', 'dashboard', 'metrics', 'storage');
-    t.equal((await addons('list')).stdout.match(/^\w+ +disabled /gm)?.length, 6);
+    t.equal((await addons('list')).stdout.match(/^\S+ +disabled /gm)?.length, 8);
     await eventually('the ingress controller has stopped', async () => !(await servesIngress()));
     t.match((await createIngress('new')).stderr, /^Warning: .*flotilla addons enable ingress/);
     t.match(await cluster.kubectl('top', 'nodes'), { code: 1, stderr: 'flotilla addons enable metrics' });

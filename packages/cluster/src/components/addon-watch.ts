@@ -1,7 +1,7 @@
 /** Follows the cluster's add-on settings for the component manager of its process. */
 import { type ConfigMap, addonSettings, configMaps, isAddonEnabled } from '@flotilla/api';
-import { type ApiClient, type Informer, createInformer } from '@flotilla/api-client';
-import { type Clock, type Logger, createTaskGroup } from '@flotilla/base';
+import { type ApiClient, type Informer, createInformer, unlessNotFound } from '@flotilla/api-client';
+import { type Clock, type Logger, createTaskGroup, timeoutSignal } from '@flotilla/base';
 import { startWithClient } from './api-client.ts';
 import { type Component, type Started, adminApi } from './component.ts';
 
@@ -41,4 +41,14 @@ export function addonInformer(
 ): Informer<ConfigMap> {
   const { namespace, name } = addonSettings;
   return createInformer(client, configMaps, { ...options, namespace, fieldSelector: `metadata.name=${name}` });
+}
+
+/** A cluster that shuts down may have no API server left to ask. */
+const settingsTimeoutMs = 2_000;
+
+/** Tells the closing component of an add-on that is off by default whether it was disabled, or the cluster stops. */
+export async function isAddonOff(admin: ApiClient, name: string): Promise<boolean> {
+  const signal = timeoutSignal(settingsTimeoutMs);
+  const settings = await unlessNotFound(admin.resource(configMaps).get(addonSettings, { signal }));
+  return !isAddonEnabled({ name, isOffByDefault: true }, settings);
 }

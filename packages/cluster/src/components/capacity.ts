@@ -1,19 +1,17 @@
 /** The add-on `capacity`. The administrator's client installs its objects; the controller runs as a user of its own. */
 import {
-  addonSettings,
-  configMaps,
   customResourceDefinitions,
-  isAddonEnabled,
   mutatingAdmissionPolicies,
   mutatingAdmissionPolicyBindings,
   validatingAdmissionPolicies,
   validatingAdmissionPolicyBindings,
 } from '@flotilla/api';
-import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { messageOf, timeoutSignal } from '@flotilla/base';
+import type { ApiClient } from '@flotilla/api-client';
+import { messageOf } from '@flotilla/base';
 import * as addon from '@flotilla/capacity';
 import { addonRights } from '../trust/addon-rights.ts';
 import type { WantedObject } from '../trust/objects.ts';
+import { isAddonOff } from './addon-watch.ts';
 import { startWithClient } from './api-client.ts';
 import { type Component, adminApi } from './component.ts';
 import { ensure } from './ensure-object.ts';
@@ -23,9 +21,6 @@ export interface CapacityOptions extends Pick<addon.CapacityControllerOptions, '
   /** The user of that kubeconfig. */
   readonly userName: string;
 }
-
-/** A cluster that shuts down may have no API server left to ask. */
-const settingsTimeoutMs = 2_000;
 
 export const capacity: Component<CapacityOptions> = {
   async start({ kubeconfig, userName, ...options }, context) {
@@ -54,9 +49,7 @@ export const capacity: Component<CapacityOptions> = {
 
 /** Without the controller, nobody would take lent resources back. */
 async function withdrawIfDisabled(admin: ApiClient): Promise<void> {
-  const signal = timeoutSignal(settingsTimeoutMs);
-  const settings = await unlessNotFound(admin.resource(configMaps).get(addonSettings, { signal }));
-  if (!isAddonEnabled({ name: 'capacity', isOffByDefault: true }, settings)) await addon.withdrawOffers(admin);
+  if (await isAddonOff(admin, 'capacity')) await addon.withdrawOffers(admin);
 }
 
 /** The definition comes last, so whoever waits for it has the policies too. */

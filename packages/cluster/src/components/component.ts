@@ -4,6 +4,7 @@ import type { AddonSwitch } from '@flotilla/api';
 import type { ApiClient, ApiClientOptions } from '@flotilla/api-client';
 import {
   type Clock,
+  type DialTarget,
   type LogLevel,
   type Logger,
   type NetworkAccess,
@@ -101,6 +102,8 @@ export interface Shared {
     readonly access: NetworkAccess;
     /** The listener inside the cluster namespaces at which nodes and pods reach the API. */
     readonly apiListener: Server;
+    /** Listens in the network from which the API servers dial. */
+    listen(target: DialTarget): Promise<Server>;
     /** A limit on pods on this machine, with its remedy, as a sentence without a full stop. */
     readonly limitation: string | undefined;
     /** Replaces the nodes' routes to Service ranges. One call at a time. */

@@ -6,6 +6,7 @@ import type { AddonSwitch } from '@flotilla/api';
 import * as dataPlane from './data-plane.ts';
 import { type CatalogEntry, entry } from './entry.ts';
 import * as gateway from './gateway.ts';
+import { admin } from './planning.ts';
 import * as server from './server.ts';
 
 export interface Addon extends AddonSwitch {
@@ -70,6 +71,37 @@ export const addons: readonly Addon[] = [
     ],
   },
   { name: 'metrics', summary: 'metrics.k8s.io, for `kubectl top` and autoscalers' },
+  {
+    name: 'multicluster',
+    isOffByDefault: true,
+    summary: 'makes this cluster a parent of others, for `flotilla clusters`',
+    definition: 'subscriptions.apps.clusternet.io',
+    components: [
+      entry({
+        kind: 'multicluster',
+        restartsOnRenewal: true,
+        group: 'control-plane',
+        load: async () => (await import('../components/multicluster.ts')).multicluster,
+        identities: () => [server.multiclusterIdentity, server.hubIdentity],
+        certificates: () => [server.hubCertificate],
+        plan: server.planMulticluster,
+      }),
+    ],
+  },
+  {
+    name: 'multicluster-agent',
+    isOffByDefault: true,
+    summary: "this cluster's link to its parent, after `flotilla clusters join`",
+    components: [
+      entry({
+        kind: 'multicluster-agent',
+        restartsOnRenewal: true,
+        group: 'control-plane',
+        load: async () => (await import('../components/multicluster-agent.ts')).multiclusterAgent,
+        plan: (input) => server.planAddon(input, admin),
+      }),
+    ],
+  },
   {
     // The provisioner is part of the controller manager, and reads the setting itself.
     name: 'storage',

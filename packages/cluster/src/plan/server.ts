@@ -6,6 +6,7 @@ import type { OptionsOf } from '../components/component.ts';
 import type { ComposeOptions } from '../components/compose.ts';
 import type { controllers } from '../components/controllers.ts';
 import type { JoinObjectsOptions } from '../components/join-objects.ts';
+import type { MulticlusterOptions } from '../components/multicluster.ts';
 import type { scheduler } from '../components/scheduler.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
@@ -176,6 +177,7 @@ function certificateOptions(input: PlanInput): ApiServerOptions {
     'tls-cert-file': serving.certificate,
     'tls-private-key-file': serving.key,
     'client-ca-file': authority,
+    'enable-bootstrap-token-auth': true,
     'enforce-node-revocations': true,
     'requestheader-client-ca-file': certificate(input, frontProxy.issuer).certificate,
     'requestheader-allowed-names': [frontProxy.id],
@@ -264,6 +266,30 @@ export function planCompose(input: PlanInput): readonly Planned<ComposeOptions>[
     hasNftables: outputs.namespaces?.hasNftables ?? false,
   };
   return planAddon(input, composeIdentity).map((planned) => ({ ...planned, options: { ...planned.options, host } }));
+}
+
+export const multiclusterIdentity: Identity = { id: 'multicluster', user: 'flotilla:multicluster' };
+export const hubIdentity: Identity = { id: 'multicluster-hub', user: 'flotilla:multicluster-hub' };
+export const hubCertificate: CertificateSpec = {
+  id: 'multicluster-hub-serving',
+  subject: { commonName: 'clusternet-hub' },
+  purpose: { type: 'server', hosts: ['clusternet-hub.clusternet-system.svc'] },
+};
+/** All servers share one APIService, which names one port. */
+const hubPortOnHosts = 6445;
+
+export function planMulticluster(input: PlanInput): readonly Planned<MulticlusterOptions>[] {
+  const hub = {
+    kubeconfig: kubeconfigOf(input, hubIdentity),
+    userName: hubIdentity.user,
+    port: input.machine.host ? hubPortOnHosts : 0,
+    serving: certificate(input, hubCertificate.id),
+    frontProxyAuthority: certificate(input, frontProxy.issuer).certificate,
+  };
+  return planAddon(input, multiclusterIdentity).map((planned) => ({
+    ...planned,
+    options: { ...planned.options, hub },
+  }));
 }
 
 export function planJoinObjects(input: PlanInput): readonly Planned<JoinObjectsOptions>[] {

@@ -9,7 +9,8 @@ interface AddonRights {
   readonly electionName: string;
   /** The controller's rights, apart from those for its election. */
   readonly controllerRules: readonly rbacV1.PolicyRule[];
-  readonly kind: Pick<ResourceType, 'group' | 'plural'>;
+  /** Default: `view` and `edit` gain nothing. */
+  readonly kind?: Pick<ResourceType, 'group' | 'plural'>;
 }
 
 const userVerbs = { view: ['get', 'list', 'watch'], edit: ['create', 'update', 'patch', 'delete', 'deletecollection'] };
@@ -30,7 +31,8 @@ export function addonRights({ name, electionName, controllerRules, kind }: Addon
     ]),
     { type: roles, object: { metadata: inKubeSystem, rules: leaseRules } },
     { type: roleBindings, object: { metadata: inKubeSystem, roleRef, subjects: [user(name)] } },
-    ...Object.entries(userVerbs).map(([role, verbs]) => {
+    ...Object.entries(userVerbs).flatMap(([role, verbs]) => {
+      if (!kind) return [];
       const labels = { [`rbac.authorization.k8s.io/aggregate-to-${role}`]: 'true' };
       const rules = [{ verbs, apiGroups: [kind.group], resources: [kind.plural] }];
       return { type: clusterRoles, object: { metadata: { name: `${name}:${role}`, labels }, rules } };

@@ -7,7 +7,6 @@ import { clusterKeyFiles, encryptionFile, kubeletAuthority } from './key-files.t
 
 export function secureApiServerOptions({ pki }: StateDirectory): Partial<ApiServerFlags> {
   return {
-    'enable-bootstrap-token-auth': true,
     'enforce-node-identities': true,
     'enable-admission-plugins': ['NodeIsolation'],
     'encryption-provider-config': join(pki, encryptionFile),

@@ -121,7 +121,8 @@ async function eventually<T>(what: string, read: () => Promise<T | undefined>): 
 
 export interface TokenSummary {
   readonly id: string;
-  readonly role: MachineRole;
+  /** `child` is an invitation of `flotilla clusters invite`. */
+  readonly role: MachineRole | 'child';
   /** Milliseconds since the epoch. Infinity for one that `kubeadm token create --ttl 0` made. */
   readonly endMs: number;
   /** The node to which a server token is bound. */
@@ -137,7 +138,8 @@ export async function listTokens(api: ApiClient): Promise<readonly TokenSummary[
 function summaryOf(secret: Secret): TokenSummary | undefined {
   const id = secret.metadata.name.slice(-6);
   const [worker, server] = [bootstrapTokenOf(secret), serverTokenOf(secret)];
-  if (worker) return { id, role: 'worker', endMs: worker.endMs, usedBy: undefined };
+  const isInvitation = worker?.extraGroups.some((group) => group.startsWith('system:bootstrappers:clusternet:'));
+  if (worker) return { id, role: isInvitation ? 'child' : 'worker', endMs: worker.endMs, usedBy: undefined };
   return server && { id, role: 'server', endMs: server.endMs, usedBy: server.usedBy?.node };
 }
 

@@ -74,7 +74,9 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
       const routeServiceCidrs = serviceRangeRoutes(namespaces, nodeNetworksOf(network));
       return {
         outputs: { namespaces: output },
-        shared: { clusterNetwork: { access, apiListener, limitation, routeServiceCidrs } },
+        shared: {
+          clusterNetwork: { access, apiListener, listen: (at) => namespaces.listen(at), limitation, routeServiceCidrs },
+        },
         close: () => endAll(endings),
       };
     } catch (error) {

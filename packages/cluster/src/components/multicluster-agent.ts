@@ -1,0 +1,15 @@
+/** The add-on `multicluster-agent`, in a child. It deploys objects of any kind, so it has the administrator's credential. */
+import { loadKubeconfig } from '@flotilla/api-client';
+import { startAgent } from '@flotilla/multicluster';
+import { startWithClient } from './api-client.ts';
+import type { CapacityOptions } from './capacity.ts';
+import type { Component } from './component.ts';
+
+export const multiclusterAgent: Component<Pick<CapacityOptions, 'kubeconfig' | 'identity'>> = {
+  async start({ kubeconfig, identity }, { clock, logger, onProblem }) {
+    const access = await loadKubeconfig(kubeconfig);
+    return await startWithClient({ kubeconfig, transport: 'rest', fieldManager: 'clusternet-agent' }, (client) =>
+      Promise.resolve(startAgent({ client, access, identity, clock, logger: logger(), onProblem })),
+    );
+  },
+};
