@@ -13,6 +13,7 @@ import { addBackupCommands } from './backup.ts';
 import { certsHelp, runCerts } from '../commands/certs.ts';
 import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
 import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags.ts';
+import { addClustersCommands } from './clusters.ts';
 import { addComposeCommands } from './compose.ts';
 import type { ProgramContext } from '../commands/context.ts';
 import { addDashboardCommand } from './dashboard.ts';
@@ -46,6 +47,7 @@ export function createProgram(context: ProgramContext): Command {
   addImageCommands(program, context);
   addDockerEnvCommand(program, context, manifest.version);
   addComposeCommands(program, context);
+  addClustersCommands(program, context);
   program.commandsGroup('Single components:');
   for (const { kind, summary } of daemons) program.command(kind).description(summary).allowUnknownOption();
   program.commandsGroup('Other commands:').helpCommand('help [command]', 'display help for a command');
