@@ -43,6 +43,8 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'killed-up.long.test.ts',
       'machine-access.long.test.ts',
       'machines/cluster.test.ts',
+      'multicluster/fleet.long.test.ts',
+      'multicluster/hostile.test.ts',
       'oldest-node.test.ts',
       'pods/pods.long.test.ts',
       'process-cluster.long.test.ts',
