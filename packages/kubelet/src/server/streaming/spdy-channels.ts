@@ -53,8 +53,11 @@ export async function spdyChannels(
       });
     },
     finish(status) {
-      for (const name of ['stdout', 'stderr', 'resize']) streams.get(name)?.end();
-      error.end(JSON.stringify(status), () => session.close());
+      // The program's last output may still be queued in these streams.
+      const flushed = ['stdout', 'stderr', 'resize'].map(
+        (name) => new Promise((done) => streams.get(name)?.end(done) ?? done(undefined)),
+      );
+      void Promise.all(flushed).then(() => error.end(JSON.stringify(status), () => session.close()));
     },
     signal: gone.signal,
   };
