@@ -35,6 +35,7 @@ t.test('a peer that breaks a rule loses the connection', async (t) => {
     'a huge frame': '02 00000001 ffffffff',
     'an unknown type': '63 00000001 00000000',
     'data after the end': `03 00000001 00000000 ${oneByte}`,
+    'a second reset': `${oneByte} 03 00000001 00000000 ${'04 00000001 00000000'.repeat(2)}`,
     'data without credit': oneByte.repeat(100_000),
   };
   for (const [offense, frames] of Object.entries(offenses)) {

@@ -31,7 +31,7 @@ t.test('a parent', { skip: missingTools('kubectl') }, async (t) => {
   const kubectl = async (line: string) => (await cluster.kubectl(...line.split(' '))).stdout.trim();
 
   /** Without a token the caller is the administrator; with an empty one, anonymous. */
-  type Call = RequestOptions & {
+  type Call = Pick<RequestOptions, 'method'> & {
     readonly token?: string;
     readonly body?: string;
     readonly headers?: Record<string, string>;
@@ -104,7 +104,7 @@ t.test('a parent', { skip: missingTools('kubectl') }, async (t) => {
       ['POST', `${clustersApi}/clusterregistrationrequests`],
       ['GET', `${clustersApi}/managedclusters`],
       ['DELETE', `${clustersApi}/${other}/managedclusters/self`],
-      ['PATCH', `${clustersApi}/${other}/managedclusters/self/status`],
+      ['PUT', `${clustersApi}/${other}/managedclusters/self/status`],
       ['PATCH', `${clustersApi}/${own}/managedclusters/evil`],
       ['POST', `${clustersApi}/${own}/managedclusters`],
       ['GET', `${apps}/${other}/descriptions`],
@@ -120,13 +120,13 @@ t.test('a parent', { skip: missingTools('kubectl') }, async (t) => {
       for (const [method, path] of forbidden)
         t.match(await call(path, { method, token }), { code: 403 }, `${method} ${path}`);
     await t.rejects(tunnelOf({ ...evil, name: 'self' }), /only a child's own agent/);
+    const stored = await addon.findChild(admin, 'evil');
     const relabeled = await call(`${clustersApi}/${own}/managedclusters/evil/status`, {
-      method: 'PATCH',
+      method: 'PUT',
       token: evil.token,
-      headers: { 'content-type': 'application/merge-patch+json' },
-      body: JSON.stringify({ metadata: { labels: { region: 'stolen' } } }),
+      body: JSON.stringify({ ...stored, metadata: { ...stored.metadata, labels: { region: 'stolen' } } }),
     });
-    t.equal(relabeled.code, 200);
+    t.match(String(relabeled.code), /200|409/, 'the parent may just have marked it as silent');
     t.notMatch(relabeled.text, 'stolen');
   });
 

@@ -126,6 +126,11 @@ export async function join(session: Session, invitation: string, flags: JoinFlag
   const { name, id, parentNamespace: namespace } = flags;
   const labels = Object.fromEntries((flags.label ?? []).map(labelOf));
   const adminRole = flags.adminRole === 'none' ? undefined : flags.adminRole;
+  if (!/^[a-z0-9]([-a-z0-9]{0,28}[a-z0-9])?$/.test(name))
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      `--name: "${name}" must be up to 30 lowercase letters, digits and inner hyphens`,
+    );
   addon.parseInvitation(invitation);
   const runsAgent = await isFlotilla(session);
   // First, so that no interruption leaves a member without an agent.
@@ -156,7 +161,8 @@ export async function agent({ client, access, signal }: Session): Promise<void> 
     identity,
     logger: createLogger({ component: 'clusternet-agent', level: 'info' }),
   });
-  await Promise.race([running.stopped, sleep(systemClock, Infinity, signal)]).finally(() => running.close());
+  await Promise.race([running.stopped, sleep(systemClock, Infinity, signal)]);
+  await running.close();
 }
 
 export interface LeaveFlags {

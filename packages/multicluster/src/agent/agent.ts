@@ -60,7 +60,8 @@ export function startAgent(options: AgentOptions): Running {
     parts.run('deployer', () =>
       runDeployer({ ...both, namespace: membership.namespace, kubeconfig: () => kubeconfigFor(access) }),
     );
-    await run().finally(() => parts.close());
+    await run();
+    await parts.close();
     if (!term.aborted) await parts.stopped;
   };
 

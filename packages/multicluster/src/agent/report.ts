@@ -1,6 +1,6 @@
 /** Reports the child's version and capacity in its ManagedCluster: soon after a change, and otherwise every three minutes. */
 import { type Amounts, type Node, amountsOf, deepEqual, nodes, resourceListOf, sumOf, timestamp } from '@flotilla/api';
-import type { ApiClient, KubeconfigOptions, ObjectName } from '@flotilla/api-client';
+import { type ApiClient, type KubeconfigOptions, type ObjectName, isConflict } from '@flotilla/api-client';
 import { openRestConnection } from '@flotilla/api-client/rest';
 import { type Clock, type Logger, OperatingError, messageOf, sleep } from '@flotilla/base';
 import { readJson } from '../clusters/json-http.ts';
@@ -28,6 +28,16 @@ export async function runReporter({
   logger,
   signal,
 }: ReporterOptions): Promise<void> {
+  const clusters = parent.resource(managedClusters);
+  const send = async (status: ClusterReport): Promise<unknown> => {
+    const stored = await clusters.get(cluster, { signal });
+    return clusters
+      .updateStatus({ ...stored, status: { ...stored.status, ...status } }, { signal })
+      .catch((error: unknown) => {
+        if (isConflict(error)) return send(status);
+        throw error;
+      });
+  };
   let last: { readonly report: ClusterReport; readonly atMs: number } | undefined;
   for (; !signal.aborted; await sleep(clock, collectMs, signal)) {
     try {
@@ -40,8 +50,7 @@ export async function runReporter({
         heartbeatFrequencySeconds: reportMs / 1_000,
         lastObservedTime: timestamp(clock.wallMs()),
       };
-      const patch = { type: 'application/merge-patch+json', body: { status } } as const;
-      await parent.resource(managedClusters).patch(cluster, patch, { subresource: 'status', signal });
+      await send(status);
       last = { report, atMs };
     } catch (error) {
       if (!signal.aborted) logger.warn('failed to report the status to the parent', { reason: messageOf(error) });

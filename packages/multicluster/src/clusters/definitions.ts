@@ -4,7 +4,7 @@ import { column, count, definitionOf, listOf, objectOf, oneOf, rules, text } fro
 
 const immutable = rules({ rule: 'self == oldSelf', message: 'field is immutable' });
 const short = { type: 'string', maxLength: 256 };
-const time = { type: 'string', format: 'date-time' };
+const time = { ...short, format: 'date-time' };
 const shortMap = { type: 'object', additionalProperties: short, maxProperties: 64 };
 
 const identity = {

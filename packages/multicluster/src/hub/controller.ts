@@ -48,15 +48,16 @@ async function lead(term: LeaderTerm, common: { readonly clock: Clock; readonly 
   const signal = AbortSignal.any([term.signal, group.signal]);
   const clusters = createInformer(client, managedClusters, { ...common, transform: withoutManagedFields });
   const requests = createInformer(client, registrationRequests, common);
+  let parts: readonly Promise<void>[] = [];
   try {
     const hubs = followHubs(client, { ...common, group });
     for (const informer of [clusters, requests]) informer.start(group);
     await Promise.all([clusters.waitForSync(signal), requests.waitForSync(signal)]);
     const context = { ...common, client, clusters, signal };
-    const parts = [runRegistrar(context, requests), runLivenessMonitor(context, hubs), runAppsHub(context)];
+    parts = [runRegistrar(context, requests), runLivenessMonitor(context, hubs), runAppsHub(context)];
     // The first part that ends, as by a lost fence, ends the others.
-    await Promise.race([...parts, group.stopped]).finally(() => Promise.allSettled([group.close(), ...parts]));
+    await Promise.race([...parts, group.stopped]);
   } finally {
-    await group.close();
+    await Promise.allSettled([group.close(), ...parts]);
   }
 }

@@ -60,7 +60,8 @@ const hubRules = [rule([...reads, 'create', 'delete'], clusters, 'clusterregistr
 /** A child can't change its labels or taints, which decide what it receives. */
 const childRules = [
   rule(['get', 'delete'], clusters, 'managedclusters'),
-  rule(['patch'], clusters, 'managedclusters/status'),
+  // With `patch` it could apply, and add any number of field managers.
+  rule(['update'], clusters, 'managedclusters/status'),
   ...appsChildRules,
 ];
 

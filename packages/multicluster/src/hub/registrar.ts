@@ -31,6 +31,9 @@ import { childRole, childrenNamespace, requestName, secretHashAnnotation } from 
 import type { CustomType } from '../clusters/schema.ts';
 import type { LeaderContext } from './liveness.ts';
 
+/** One hub's Lease must be able to list them all. */
+const maxChildren = 2_000;
+
 export async function runRegistrar(context: LeaderContext, requests: Informer<Request>): Promise<void> {
   const { client, clusters, clock, logger, signal } = context;
   const queue = createWorkQueue({ clock });
@@ -71,6 +74,8 @@ function denialOf({ metadata, spec }: Request, all: readonly Request[]): string 
     return 'no child could fetch the credential of this request: use `flotilla clusters join`';
   if (all.some(({ status }) => status?.managedClusterName === clusterName))
     return `the name ${clusterName} is taken: choose another, or run \`flotilla clusters remove ${clusterName}\` in the parent`;
+  if (all.filter(({ status }) => status?.result === 'Approved').length >= maxChildren)
+    return `the parent already has ${maxChildren} children`;
   const reserved = Object.keys(labels).find((key) => key.startsWith(`${managedClusters.group}/`));
   return reserved === undefined ? labelProblems('labels', labels) : `only the parent sets the label ${reserved}`;
 }

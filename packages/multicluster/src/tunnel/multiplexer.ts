@@ -88,11 +88,13 @@ class Stream extends Duplex {
 
   constructor(send: SendFrame) {
     super();
-    this.#send = send;
+    // Nothing may follow a reset.
+    this.#send = (type, ...rest) => (!this.destroyed || type === types.reset) && send(type, ...rest);
   }
 
   /** Returns false for a frame that breaks a rule. */
   receive(type: number, payload: Buffer): boolean {
+    if (this.#peer === 'gone') return false;
     switch (type) {
       case types.data:
         this.#owedBytes += costOf(payload);
@@ -101,6 +103,7 @@ class Stream extends Duplex {
         if (this.push(Buffer.from(payload))) this._read();
         return true;
       case types.end:
+        if (this.#peer !== 'open') return false;
         this.#peer = 'ended';
         this.push(null);
         return true;
