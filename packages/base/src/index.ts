@@ -21,6 +21,7 @@ export {
   environmentName,
   parseOptions,
 } from './config/options.ts';
+export { kubernetesYaml } from './config/kubernetes-yaml.ts';
 export { crc32, crc32FromTables } from './disk/crc32.ts';
 export { followFile } from './disk/follow-file.ts';
 export { syncDirectory } from './disk/sync-directory.ts';

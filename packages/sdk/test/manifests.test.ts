@@ -33,3 +33,19 @@ void t.test('everything that is wrong is said at once', (t) => {
   t.throws(() => parseManifests('# empty\n', 'm.yaml'), { code: 'MANIFEST_INVALID', message: /holds no objects/ });
   t.end();
 });
+
+void t.test('scalars and merge keys are read as kubectl reads them', (t) => {
+  const source =
+    '{ apiVersion: v1, kind: A, metadata: { name: a }, spec: [0400, yes, 1.5, ., e2, 2020-01-01, 12:30, { <<: { a: 1 } }] }';
+  t.strictSame(parseManifests(source, 'a.yaml')[0]?.object['spec'], [
+    256,
+    true,
+    1.5,
+    '.',
+    'e2',
+    '2020-01-01',
+    '12:30',
+    { a: 1 },
+  ]);
+  t.end();
+});

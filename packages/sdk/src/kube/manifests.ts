@@ -3,7 +3,7 @@
  * items.
  */
 import { readFileSync } from 'node:fs';
-import { OperatingError, messageOf, isRecord } from '@flotilla/base';
+import { OperatingError, messageOf, isRecord, kubernetesYaml } from '@flotilla/base';
 import { type Document, parseAllDocuments } from 'yaml';
 import { type Fields, listOf, textOf } from './fields.ts';
 import { manifestFiles } from './manifest-files.ts';
@@ -35,7 +35,7 @@ function readFile(file: string): readonly Manifest[] {
 }
 
 export function parseManifests(source: string, file: string): readonly Manifest[] {
-  const documents = parseAllDocuments(source);
+  const documents = parseAllDocuments(source, kubernetesYaml);
   const problems: string[] = [];
   const manifests: Manifest[] = [];
   for (const document of Array.isArray(documents) ? documents : []) {
