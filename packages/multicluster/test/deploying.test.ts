@@ -1,5 +1,14 @@
 import { randomUUID } from 'node:crypto';
-import { clusterRoles, configMaps, deployments, events, namespaces, secrets, serviceUnavailable } from '@flotilla/api';
+import {
+  clusterRoles,
+  configMaps,
+  deployments,
+  events,
+  horizontalPodAutoscalers,
+  namespaces,
+  secrets,
+  serviceUnavailable,
+} from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { managedClusters } from '@flotilla/multicluster';
 import {
@@ -84,10 +93,10 @@ t.test('ApplyLater waits for a change, and a bad override is reported and deploy
   t.match(await condition(), { reason: 'Failed', message: /Localization a.*cannot be overridden/ });
   await override('JSONPatch', '[{"op":"remove","path":"/no/such"}]');
   t.strictSame(await data(), { v: '3' });
-  t.strictSame(
-    (await parent.resource(events).list()).items.map(({ reason }) => reason),
-    ['OverrideFailed', 'OverrideSkipped'],
-  );
+  t.strictSame((await parent.resource(events).list()).items.map(({ reason }) => reason).sort(), [
+    'OverrideFailed',
+    'OverrideSkipped',
+  ]);
   await t.rejects(override('Helm', '{}'), /no other feed takes those/);
 });
 
@@ -108,8 +117,16 @@ t.test("drift is corrected without the parent, and others' fields are left alone
   await merge(a.client, deployments, web, {
     spec: { minReadySeconds: 3, template: workload({ image: 'edited' }).spec.template },
   });
+  await a.client
+    .resource(horizontalPodAutoscalers)
+    .create({
+      apiVersion: 'autoscaling/v2',
+      kind: 'HorizontalPodAutoscaler',
+      metadata: web,
+      spec: { maxReplicas: 9, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } },
+    });
   await scale(a, 'kube-controller-manager');
-  await scale(b, 'kubectl');
+  await scale(b, 'script');
   await c.client.resource(deployments).delete(web).then(settle);
   t.strictSame(
     [await replicas(), await images()],
@@ -229,7 +246,8 @@ t.test('what a child cannot deploy is told in the Subscription', async (t) => {
   await parent
     .resource(secrets)
     .create({ apiVersion: 'v1', kind: 'Secret', metadata: web, stringData: { username: 'u', password: 'p' } });
-  while ((await condition())?.reason !== 'Failed') await settle();
+  for (const endMs = Date.now() + 50_000; Date.now() < endMs && (await condition())?.reason !== 'Failed';)
+    await settle();
   t.match(await condition(), { message: "need helm on the agent's PATH" });
   await apply(
     localizations,

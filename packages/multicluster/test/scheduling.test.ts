@@ -1,4 +1,5 @@
 import { deployments, jobs, nodes } from '@flotilla/api';
+import { managedClusters } from '@flotilla/multicluster';
 import { subscriptions } from '@flotilla/multicluster/apps';
 import t from 'tap';
 import { merge, startFleet, web, workload } from './fleet.ts';
@@ -72,6 +73,7 @@ t.test('free capacity divides node by node, and running replicas stay', async (t
   await c.client.resource(nodes).create(node('1', '100', { taints: [evict] }));
   await subscribe([workload()], dynamic);
   t.strictSame(await replicas(), [2, 4, 0]);
+  t.equal((await a.get(deployments))?.metadata.generation, 1, 'nothing is applied before the division');
   await store(workload({ replicas: 12 }));
   t.strictSame(await replicas(), [3, 6, 0]);
   t.match(await condition(), { reason: 'Unschedulable', message: 'take 3 of' });
@@ -166,6 +168,11 @@ t.test("a subgroup's stand-in gets the Deployment, but not the Job", async (t) =
   t.strictSame([await replicas(), await c.get(jobs)], [[6, undefined, 6], undefined]);
   await a.recover();
   t.strictSame(await replicas(), [6, undefined, undefined]);
+  await a.agent.stop();
+  a.server.intercept = () => Promise.reject(new Error('down'));
+  await a.recover();
+  a.server.intercept = () => undefined;
+  await a.agent.stop().then(a.recover);
   t.equal(await a.get(jobs), undefined, 'a deleted Job does not run again');
 });
 
@@ -209,6 +216,55 @@ t.test('a rollout stops at the first unhealthy cluster, and a fix goes there fir
   );
   await subscribe([workload({ image: 'bad' })], { ...evenly, rollout: { maxConcurrentClusters: 2 } });
   t.strictSame(await images(), ['bad', 'bad', 'v2']);
+});
+
+t.test('a rollback does not wait for a cluster that the bad version never reached', async (t) => {
+  const { subscribe, store, images, children } = await startFleet(t);
+  await children[2].controller.stop();
+  await subscribe([workload()], { rollout: {} });
+  await children[2].lose();
+  await store(workload({ image: 'bad' }));
+  t.strictSame(await images(), ['bad', 'v1', 'v1']);
+  await store(workload());
+  t.strictSame(await images(), ['v1', 'v1', 'v1']);
+});
+
+t.test('no edit moves a stateful replica by the way, or runs it twice', async (t) => {
+  const { subscribe, unsubscribe, store, addChild, statefulReplicas, children } = await startFleet(t);
+  const set = (replicas: number) => workload({ kind: 'StatefulSet', replicas });
+  await subscribe([set(12)]);
+  await children[2].lose();
+  await subscribe([set(12)], evenly);
+  t.strictSame(await statefulReplicas(), [12, 12, 12]);
+  await children[2].recover();
+  await children[2].lose();
+  await unsubscribe();
+  await subscribe([set(12)], evenly);
+  t.strictSame(await statefulReplicas(), [4, 4, 4]);
+  await children[2].recover();
+  await addChild('d');
+  await store(set(13));
+  t.strictSame(await statefulReplicas(), [4, 4, 4]);
+});
+
+t.test('a subgroup keeps its cluster when that of another matches too', async (t) => {
+  const {
+    subscribe,
+    parent,
+    settle,
+    replicas,
+    children: [a, , c],
+  } = await startFleet(t);
+  const label = ({ at }: typeof a, labels: object) =>
+    merge(parent, managedClusters, at, { metadata: { labels } }).then(settle);
+  const subscribers = ['north', 'gpu'].map((key) => ({
+    clusterAffinity: { matchLabels: { [key]: '' } },
+    subGroupStrategy: { minClusters: 1 },
+  }));
+  await label(c, { north: '' });
+  await subscribe([workload()], { schedulingBySubGroup: true, subscribers });
+  await label(a, { north: '', gpu: '' });
+  t.strictSame(await replicas(), [6, undefined, 6]);
 });
 
 t.test('what is not honored is rejected', async (t) => {

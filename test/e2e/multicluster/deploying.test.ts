@@ -171,6 +171,10 @@ t.test('a parent', { skip: missingTools('kubectl') || skipWithout('kubernetes') 
     await t.rejects(write(subscription('own', secret('bank'))), /outside the Subscription's namespace/);
     await t.rejects(write(subscription('own', secret(''))), /outside the Subscription's namespace/);
     await t.rejects(write({ ...apps.manifestOf('secrets', secret('bank')), metadata: web }), /belong in the namespace/);
+    await t.rejects(
+      write(subscription('own', { apiVersion: clusterRoles.apiVersion, kind: 'RoleBinding', metadata: web })),
+      /RoleBinding, ResourceQuota/,
+    );
     const fill = async (): Promise<void> => {
       for (let i = 0; i < 40; i++)
         await apply({

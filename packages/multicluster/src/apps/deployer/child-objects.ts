@@ -5,6 +5,7 @@ import {
   type Secret,
   applyPatchType,
   builtinKinds,
+  horizontalPodAutoscalers,
   parseApiVersion,
   readinessOf,
 } from '@flotilla/api';
@@ -36,11 +37,22 @@ export const fingerprintOf = (live: KubeObject | undefined): string =>
 /** Such an object is not created again when it is deleted, as it may be by its own TTL. */
 export const runsOnce = (object: Pick<Feed, 'apiVersion' | 'kind'>): boolean => groupKindOf(object) === 'batch/Job';
 
-/** The controller that has set `replicas` through the scale subresource. A person's `kubectl scale` is drift. */
-export function autoscalerOf(live: KubeObject | undefined): string | undefined {
-  return live?.metadata.managedFields?.find(
-    ({ manager = '', subresource }) => subresource === 'scale' && !/^(kubectl|flotilla$)/.test(manager),
-  )?.manager;
+/** The HorizontalPodAutoscaler of an object, once it has been scaled. Without one, scaling is drift. */
+export async function autoscalerOf(
+  child: ApiClient,
+  live: KubeObject | undefined,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  // An autoscaler does not scale up from 0.
+  if (
+    !live?.metadata.managedFields?.some(({ subresource }) => subresource === 'scale') ||
+    (live as Workload).spec?.replicas === 0
+  )
+    return undefined;
+  const { namespace, name } = live.metadata;
+  const { items } = await child.resource(horizontalPodAutoscalers).list({ namespace, signal });
+  return items.find(({ spec: { scaleTargetRef: target } }) => target.kind === live.kind && target.name === name)
+    ?.metadata.name;
 }
 
 /** Server-side apply. @throws ApiError Conflict if a scalable object has changed since `live` was read */
@@ -48,14 +60,17 @@ export function applyOver(
   resource: ResourceClient<KubeObject>,
   wanted: Workload,
   live: KubeObject | undefined,
-  options: { readonly fieldManager: string; readonly signal: AbortSignal },
+  {
+    autoscaler,
+    ...options
+  }: { readonly autoscaler?: string | undefined; readonly fieldManager: string; readonly signal: AbortSignal },
 ): Promise<KubeObject> {
   // Zero replicas switch an autoscaler off, so they are always applied.
   const body = wanted.spec?.replicas
     ? {
         ...wanted,
         metadata: { ...wanted.metadata, resourceVersion: live?.metadata.resourceVersion },
-        spec: { ...wanted.spec, ...(autoscalerOf(live) && { replicas: undefined }) },
+        spec: { ...wanted.spec, ...(autoscaler && { replicas: undefined }) },
       }
     : applicable(wanted);
   return resource.patch(wanted.metadata, { type: applyPatchType, body, force: true }, options);

@@ -25,7 +25,8 @@ export const managedLabel = 'multicluster.flotilla.dev/managed';
 const fieldManager = 'flotilla-multicluster';
 /** Bounds the rate of a fight with another controller. */
 const driftDelayMs = 500;
-const predictionPeriodMs = 15_000;
+/** For capacity, and for the removal of an autoscaler. */
+const pollMs = 15_000;
 
 /** Deleting a Namespace or a definition would delete the objects of others with it. Controllers copy labels to their dependents. */
 export function isRemovable(live: KubeObject): boolean {
@@ -84,26 +85,29 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
         throw new Error(
           `the cluster serves no ${feed.namespace ? 'namespaced' : 'cluster-scoped'} kind ${feed.kind} in ${feed.apiVersion}`,
         );
-      let live = await unlessNotFound(resource.get(feed, { signal }));
-      if (!live && runsOnce(feed) && last?.phase === 'Success')
+      const { predict: mustPredict, replicas } = description.spec;
+      const capacityOf = (workload: Workload) => (predict ??= startPredictor(context))(workload, signal);
+      if (mustPredict && replicas === undefined)
         return {
-          status: last.state === 'waiting' ? { phase: 'Success', state: 'ready', reason: 'it was deleted' } : last,
+          status: { phase: 'Pending', state: 'waiting', capacity: await capacityOf(objectIn(description, '')) },
         };
-      const [content, before] = [contentOf(description), applied.get(feedId(feed))];
+      let live = await unlessNotFound(resource.get(feed, { signal }));
+      if (!live && runsOnce(feed) && last?.manifestStatuses) {
+        const hasFailed = last.phase === 'Success' && last.state === 'failed';
+        return { status: hasFailed ? last : { ...last, phase: 'Success', state: 'ready', reason: 'it was deleted' } };
+      }
+      const autoscaler = await autoscalerOf(child, live, signal);
+      const [content, before] = [`${contentOf(description)}/${autoscaler}`, applied.get(feedId(feed))];
       if (!live || before?.content !== content || before.fingerprint !== fingerprintOf(live)) {
         const origin = live ? (live.metadata.labels?.[managedLabel] ?? before?.origin ?? 'adopted') : 'created';
-        live = await applyOver(resource, objectIn(description, origin), live, { fieldManager, signal });
+        live = await applyOver(resource, objectIn(description, origin), live, { fieldManager, signal, autoscaler });
         applied.set(feedId(feed), { content, origin, fingerprint: fingerprintOf(live) });
         // The watch misses an object that is deleted before its first list.
         queue.addAfter(feedId(feed), driftDelayMs);
       }
       watch(resource.type);
-      if (!description.spec.predict) return { status: statusOf(live) };
-      predict ??= startPredictor(context);
-      return {
-        status: { ...statusOf(live), capacity: await predict(live, signal) },
-        requeueAfterMs: predictionPeriodMs,
-      };
+      const status = { ...statusOf(live, autoscaler), capacity: mustPredict ? await capacityOf(live) : undefined };
+      return { status, requeueAfterMs: mustPredict || autoscaler ? pollMs : undefined };
     },
 
     async remove({ spec: { feed } }, signal) {
@@ -128,8 +132,8 @@ function objectIn({ spec: { feed, raw, replicas } }: Description, origin: string
   return { ...object, metadata, ...(replicas !== undefined && { spec: { ...object.spec, replicas } }) };
 }
 
-function statusOf(live: KubeObject): ReleaseStatus {
-  const [health, autoscaler] = [healthOf(live), autoscalerOf(live)];
+function statusOf(live: KubeObject, autoscaler: string | undefined): ReleaseStatus {
+  const health = healthOf(live);
   const status = 'status' in live && isRecord(live.status) ? live.status : {};
   const counts = replicaCounters.flatMap((name) =>
     Number.isInteger(status[name]) ? [[name, Number(status[name])] as const] : [],
@@ -137,7 +141,8 @@ function statusOf(live: KubeObject): ReleaseStatus {
   return {
     phase: 'Success',
     state: health.state,
-    reason: 'why' in health ? health.why : autoscaler && `replicas are left to ${autoscaler}`,
+    reason:
+      'why' in health ? health.why : autoscaler && `replicas are left to the HorizontalPodAutoscaler ${autoscaler}`,
     manifestStatuses: [{ ...feedOf(live), observedStatus: Object.fromEntries(counts) }],
   };
 }

@@ -8,7 +8,7 @@ import { isRecord, timeoutSignal } from '@flotilla/base';
 import { digestOf, feedOf, feedText } from '../kinds/feed.ts';
 import { type HelmRelease, type HelmReleaseStatus, helmReleases, textMaxLength } from '../kinds/objects.ts';
 import { parseYaml } from '../kinds/yaml.ts';
-import { applyOver, fingerprintOf, healthOf, runsOnce, typeFinder } from './child-objects.ts';
+import { applyOver, autoscalerOf, fingerprintOf, healthOf, runsOnce, typeFinder } from './child-objects.ts';
 import { type Credentials, type Helm, type HelmAccess, commonFlags, deployFlags, withHelm } from './helm.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
@@ -64,7 +64,9 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
       );
     }
     if (latest && status.startsWith('pending-')) {
-      // Helm was killed, and would refuse the release for ever.
+      if (!digest?.endsWith(`-${version}`))
+        throw new Error(`somebody else's operation on ${targetOf(release)} is in progress`);
+      // Our Helm was killed, and would refuse the release for ever.
       await child.resource(secrets).delete(latest, {}, { signal });
       return install(release, signal);
     }
@@ -112,6 +114,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     if (runsOnce(object)) return live ? healthOf(live) : { state: 'ready' };
     if (live && fingerprints.get(object) === fingerprintOf(live)) return healthOf(live);
     const applied = await applyOver(child.resource(type), withoutPlaceholders(wanted, live) as KubeObject, live, {
+      autoscaler: await autoscalerOf(child, live, signal),
       fieldManager,
       signal,
     });

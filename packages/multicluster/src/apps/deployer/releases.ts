@@ -49,8 +49,8 @@ export interface Driver<T extends Release> {
   forget(target: string): void;
 }
 
-/** Pods that start change the status many times a second. */
-const reportDelayMs = 200;
+/** Pods that start change the status many times a second. The delay also lets the parent write to the other children first. */
+const reportDelayMs = 500;
 
 export function followReleases<T extends Release>(
   { parent, namespace, clock, logger, group }: DeployerContext,
@@ -102,20 +102,21 @@ export function followReleases<T extends Release>(
         ? status
         : failure(`the older ${type.kind} ${owner.metadata.name} deploys it with other content`);
     };
+    const last =
+      owner &&
+      [statuses.get(keyOf(owner)), owner.status].find(
+        (status) => status?.observedGeneration === owner.metadata.generation,
+      );
     try {
       if (!owner && all[0]) await driver.remove(all[0], signal);
-      const last =
-        owner &&
-        [statuses.get(keyOf(owner)), owner.status].find(
-          (status) => status?.observedGeneration === owner.metadata.generation,
-        );
       const { status, requeueAfterMs }: Outcome = owner
         ? await driver.deploy(owner, signal, last)
         : { status: { state: 'ready' } };
       for (const release of all) report(release, statusOf(release, status));
       return requeueAfterMs === undefined ? undefined : { requeueAfterMs };
     } catch (error) {
-      if (!isConflict(error)) for (const release of all) report(release, statusOf(release, failure(messageOf(error))));
+      if (!isConflict(error))
+        for (const release of all) report(release, statusOf(release, { ...last, ...failure(messageOf(error)) }));
       throw error;
     }
   };

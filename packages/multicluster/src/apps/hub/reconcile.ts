@@ -14,7 +14,7 @@ import { type Clock, messageOf } from '@flotilla/base';
 import type { ManagedCluster } from '../../clusters/kinds.ts';
 import { type Feed, feedId, feedText, isChart } from '../kinds/feed.ts';
 import { type HelmChart, type Subscription, type Workload, subscriptions } from '../kinds/objects.ts';
-import { type SitePlan, heldBack, planSite } from '../plan/rollout.ts';
+import { type SitePlan, heldBack, lastStepOf, planSite } from '../plan/rollout.ts';
 import { type Problem, type Site, predictionTimeoutMs, schedule } from '../plan/schedule.ts';
 import { subscriptionStatus } from '../plan/status.ts';
 import { overBudget } from './budget.ts';
@@ -105,11 +105,11 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
     const plans = [...bindings].map(([site, base]) => planSite(spec, site, base, contentOf));
     const excess = overBudget(caches, subscription, plans);
     const held = heldBack(spec, plans);
-    const writer = siteWriter(dependencies, key);
+    const writer = siteWriter(dependencies, key, 1 + Math.max(0, ...sites.map(lastStepOf)));
     const updatesOf = (plan: SitePlan) =>
       excess || held.has(plan) ? [] : [...writer.update(plan), ...writer.prune(plan)];
     const work = [
-      ...plans.map((plan) => [plan.site, [...writer.steer(plan), ...updatesOf(plan)]] as const),
+      ...plans.map((plan) => [plan.site, [...writer.steer(plan, { mayGrow: !excess }), ...updatesOf(plan)]] as const),
       ...sites
         .filter((site) => !bindings.has(site))
         .map((site) => [site, writer.unbind(site, { keepsWork: false })] as const),

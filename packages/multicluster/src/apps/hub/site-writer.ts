@@ -17,7 +17,7 @@ import {
   isReady,
 } from '../kinds/objects.ts';
 import { applyOverrides } from '../plan/overrides.ts';
-import { type Content, type Delivery, type SitePlan, revisionAnnotation } from '../plan/rollout.ts';
+import { type Content, type Delivery, type SitePlan, revisionAnnotation, stepAnnotation } from '../plan/rollout.ts';
 import type { Site } from '../plan/schedule.ts';
 import { checkedJson, portable, storedBytes } from '../templates/manifest.ts';
 import { baseName, bytesAnnotation, feedAnnotation, subscriptionAnnotation } from './caches.ts';
@@ -28,10 +28,11 @@ export type Write = () => Promise<KubeObject | undefined>;
 const directiveNames = ['replicas', 'predict', 'recheck', 'withdrawn'] as const;
 const strict = { fieldValidation: 'Strict' } as const;
 
-/** @param key the Subscription's */
+/** @param key the Subscription's @param step see `stepAnnotation` */
 export function siteWriter(
   { client, recorder }: { readonly client: ApiClient; readonly recorder: EventRecorder },
   key: string,
+  step = 0,
 ) {
   const clientOf = ({ kind }: Release) =>
     client.resource<Release>(kind === helmReleases.kind ? helmReleases : descriptions);
@@ -61,7 +62,9 @@ export function siteWriter(
       return unlessNotFound(clientOf(release).delete(release.metadata));
     };
   const withdraw = (release: Release): readonly Write[] =>
-    release.spec.withdrawn && isReady(release) ? [forget(release)] : direct(release, { withdrawn: true });
+    release.spec.withdrawn && isReady(release)
+      ? [forget(release)]
+      : direct(release, { replicas: release.spec.replicas, withdrawn: true });
 
   const render = ({ namespace }: Site, feed: Feed, { template, overrides, revision, pullSecret }: Content) => {
     const { object, values, failures } = applyOverrides(portable(template), overrides);
@@ -74,6 +77,7 @@ export function siteWriter(
       [subscriptionAnnotation]: key,
       [feedAnnotation]: feedId(feed),
       [revisionAnnotation]: revision,
+      [stepAnnotation]: String(step),
       [bytesAnnotation]: String(storedBytes(template)),
     };
     if (!isChart(feed)) {
@@ -111,15 +115,21 @@ export function siteWriter(
         await client.resource(secrets).patch(body.metadata, { type: applyPatchType, body, force: true });
       } else await dropPullSecret(old);
       if (!old) return clientOf(next).create(next, strict);
-      const parts = { '/spec': next.spec, '/metadata/labels': labels, '/metadata/annotations': annotations };
+      const parts = {
+        '/spec': next.spec,
+        '/metadata/labels': labels,
+        '/metadata/annotations': annotations,
+        // This ends the tracking of managers, a large part of each write's cost.
+        '/metadata/managedFields': [{}],
+      };
       const body = Object.entries(parts).map(([path, value]) => ({ op: 'add', path, value }));
       return clientOf(next).patch(old.metadata, { type: 'application/json-patch+json', body }, strict);
     };
 
   return {
     /** The Base and the directives. These never wait, so neither a stopped rollout nor a bad override holds up a failover. */
-    steer: ({ site, base, deliveries }: SitePlan): readonly Write[] => [
-      ...writeBase(site, base),
+    steer: ({ site, base, deliveries }: SitePlan, { mayGrow }: { readonly mayGrow: boolean }): readonly Write[] => [
+      ...(mayGrow || base.feeds.length <= (site.base?.feeds.length ?? 0) ? writeBase(site, base) : []),
       ...[...deliveries.values()].flatMap(({ release, directives }) => (release ? direct(release, directives) : [])),
     ],
     /** New content, in the order of the feeds. */

@@ -103,6 +103,7 @@ const base = {
       feeds: listOf(feed, maxFeeds),
       shares: opaque,
       dividedFor: text,
+      subgroups: listOf(text, 200),
       role: oneOf('Member', 'Away', 'StandIn'),
       preserveResourcesOnDeletion: flag,
     },

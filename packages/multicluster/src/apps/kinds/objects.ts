@@ -84,6 +84,8 @@ export interface Share {
   readonly replicas: number;
   /** Further replicas that it runs for clusters that are away. */
   readonly failover: number;
+  /** True until the first predictions are in. */
+  readonly isPending?: boolean;
 }
 
 /** The scheduler's decision for one Subscription and cluster, which is also all its memory. */
@@ -94,6 +96,8 @@ export interface BaseSpec {
   readonly shares?: Readonly<Record<string, Share>>;
   /** A digest of the subscribers that the shares were computed for. */
   readonly dividedFor?: string;
+  /** Digests of the selectors whose subgroups the cluster was chosen for. */
+  readonly subgroups?: readonly string[];
   /** `Away`: lost, or back but not yet ready. `StandIn`: outside the subgroups, and bound only while all others are away. */
   readonly role?: 'Member' | 'Away' | 'StandIn';
   readonly preserveResourcesOnDeletion?: boolean;
@@ -119,7 +123,7 @@ export interface ReleaseStatus {
 export interface Directives {
   /** Replaces the template's `spec.replicas`. */
   readonly replicas?: number | undefined;
-  /** Asks for `status.capacity`. */
+  /** Asks for `status.capacity`. Without `replicas`, nothing is applied yet. */
   readonly predict?: boolean | undefined;
   /** Set when a lost cluster is back. The new generation invalidates the status from before the loss. */
   readonly recheck?: boolean | undefined;

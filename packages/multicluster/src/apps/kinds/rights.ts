@@ -34,13 +34,21 @@ export const appsChildRules: readonly rbacV1.PolicyRule[] = [
   { verbs: ['get'], apiGroups: [''], resources: ['secrets'] },
 ];
 
+/** With these a tenant could lift the limits that a child has set on its namespace. */
+const privilegedKinds = ['HelmChart', 'Role', 'RoleBinding', 'ResourceQuota', 'LimitRange'];
 const isFleetAdministrator = `authorizer.group('${appsGroup}').resource('descriptions').check('create').allowed()`;
 const onlyAdministrators = `only a user who may create descriptions.${appsGroup} in all namespaces may`;
+const forAdministrators = { [`${onlyAdministrators} write this kind`]: isFleetAdministrator };
 
 /** @param checks message → expression. They are skipped for updates that leave the spec alone, such as the garbage collector's. */
-function policy(name: string, resources: readonly string[], checks: Readonly<Record<string, string>>) {
+function policy(
+  name: string,
+  resources: readonly string[],
+  checks: Readonly<Record<string, string>>,
+  operations = ['CREATE', 'UPDATE'],
+) {
   const rule = {
-    operations: ['CREATE', 'UPDATE'],
+    operations,
     apiGroups: [appsGroup, 'clusters.clusternet.io'],
     apiVersions: ['*'],
     resources,
@@ -64,13 +72,13 @@ function policy(name: string, resources: readonly string[], checks: Readonly<Rec
 
 export const appsPolicies = [
   policy('subscriptions', ['subscriptions'], {
-    [`${onlyAdministrators} subscribe to a HelmChart, or to a feed outside the Subscription's namespace`]: `object.spec.feeds.all(f, f.kind != 'HelmChart' && 'namespace' in f && f['namespace'] == request.namespace) || ${isFleetAdministrator}`,
+    [`${onlyAdministrators} subscribe to a ${privilegedKinds.join(', ')}, or to a feed outside the Subscription's namespace`]: `object.spec.feeds.all(f, !(f.kind in ${JSON.stringify(privilegedKinds)}) && 'namespace' in f && f['namespace'] == request.namespace) || ${isFleetAdministrator}`,
   }),
-  // A forged ManagedCluster would be sent the templates of others, and a chart may contain any object.
-  policy('fleet', ['managedclusters', 'bases', 'descriptions', 'helmcharts', 'helmreleases'], {
-    [`${onlyAdministrators} write this kind`]: isFleetAdministrator,
-  }),
+  // A forged ManagedCluster would be sent the templates of others. Updates need no check: these exist only in children's namespaces.
+  policy('fleet', ['managedclusters', 'bases', 'descriptions', 'helmreleases'], forAdministrators, ['CREATE']),
   policy('helmcharts', ['helmcharts'], {
+    // A chart may contain any object.
+    ...forAdministrators,
     'this user may not read the chartPullSecret':
       "!object.spec.?chartPullSecret.?name.hasValue() || authorizer.group('').resource('secrets').namespace(object.spec.chartPullSecret[?'namespace'].orValue(request.namespace)).name(object.spec.chartPullSecret.name).check('get').allowed()",
   }),

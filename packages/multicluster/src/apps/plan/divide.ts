@@ -31,3 +31,11 @@ export function byCapacity(
   const steps = apportion(Math.min(Math.abs(change), sum(weights)), weights, (exact) => exact % 1);
   return present.map((count, i) => count + Math.sign(change) * (steps[i] ?? 0));
 }
+
+/** Reaches the total of `ideal` by only adding or only removing replicas, where `present` differs from it. */
+export function towards(ideal: readonly number[], present: readonly number[]): readonly number[] {
+  const change = sum(ideal) - sum(present);
+  const gaps = present.map((count, i) => Math.max(0, Math.sign(change) * ((ideal[i] ?? 0) - count)));
+  const steps = apportion(Math.abs(change), gaps, (exact) => exact % 1);
+  return present.map((count, i) => count + Math.sign(change) * (steps[i] ?? 0));
+}

@@ -13,9 +13,16 @@ import {
   currentStatus,
   isReady,
 } from '../kinds/objects.ts';
+import { sum } from './divide.ts';
 import { type Site, isDynamic, replicasIn } from './schedule.ts';
 
 export const revisionAnnotation = 'multicluster.flotilla.dev/revision';
+
+/** Orders the updates of a Subscription's releases. */
+export const stepAnnotation = 'multicluster.flotilla.dev/step';
+
+export const lastStepOf = ({ releases }: Site): number =>
+  Math.max(0, ...[...releases.values()].map(({ metadata }) => Number(metadata.annotations?.[stepAnnotation]) || 0));
 
 /** The inputs of a release. */
 export interface Content {
@@ -54,7 +61,7 @@ export function planSite(
     const id = feedId(feed);
     const [release, share, content] = [site.releases.get(id), base.shares?.[id], contentOf(feed, site)];
     const directives = share && {
-      replicas: replicasIn(share),
+      ...(!share.isPending && { replicas: replicasIn(share) }),
       ...(isDynamic(spec) && { predict: true }),
       ...(base.role === 'Away' && !site.isLost && isStateless(feed) && { recheck: true }),
     };
@@ -62,7 +69,9 @@ export function planSite(
     deliveries.set(id, { feed, release, update: isCurrent ? undefined : content, directives: directives ?? {} });
   }
   const surplus = [...site.releases].flatMap(([id, release]) => (deliveries.has(id) ? [] : [release]));
-  return { site, base, deliveries, surplus };
+  // Feeds without a template are in no budget, so they are not stored.
+  const feeds = [...deliveries.values()].flatMap(({ feed, release, update }) => (release || update ? [feed] : []));
+  return { site, base: { ...base, feeds }, deliveries, surplus };
 }
 
 const releasesOf = ({ deliveries }: SitePlan) => [...deliveries.values()].map(({ release }) => release);
@@ -79,16 +88,23 @@ function isOutdated({ deliveries, surplus }: SitePlan): boolean {
  * The clusters that must keep their old content for now.
  *
  * - An updated cluster takes a slot until it is healthy, even if it is lost: the update may be the cause. A failure takes all slots.
+ * - But it holds up no cluster that was updated after it, so a rollback does not wait for those that the bad version never reached.
  * - Broken clusters go first, so that a fix reaches them, and a second bad version breaks no second cluster.
  * - Lost clusters wait for their return. A cluster that has nothing yet never waits.
  */
 export function heldBack({ rollout }: SubscriptionSpec, plans: readonly SitePlan[]): ReadonlySet<SitePlan> {
   if (!rollout) return new Set();
   const busy = plans.filter((plan) => !isOutdated(plan) && !isHealthy(plan));
-  const slots = busy.some(hasFailed) ? 0 : Math.max(0, (rollout.maxConcurrentClusters ?? 1) - busy.length);
+  const obstacles = busy.map((plan) => ({ step: lastStepOf(plan.site), slots: hasFailed(plan) ? Infinity : 1 }));
   const held = new Set(plans.filter((plan) => plan.site.releases.size > 0 && isOutdated(plan)));
   const reachable = [...held].filter(({ site }) => !site.isLost);
   const next = new Set([...reachable.filter(isBroken), ...reachable]);
-  for (const plan of [...next].slice(0, slots)) held.delete(plan);
+  let slots = rollout.maxConcurrentClusters ?? 1;
+  for (const plan of next) {
+    const own = lastStepOf(plan.site);
+    if (sum(obstacles.map((one) => (one.step >= own ? one.slots : 0))) >= slots) continue;
+    held.delete(plan);
+    slots--;
+  }
   return held;
 }

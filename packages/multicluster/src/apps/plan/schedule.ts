@@ -10,7 +10,7 @@
 import { type Taint, matchesLabels, requirementsOf, tolerates } from '@flotilla/api';
 import { type Feed, digestOf, feedId, feedText, groupKindOf, isDivisible, isStateless } from '../kinds/feed.ts';
 import { type BaseSpec, type Release, type Share, type SubscriptionSpec, isReady } from '../kinds/objects.ts';
-import { byCapacity, byWeight, sum } from './divide.ts';
+import { byCapacity, byWeight, sum, towards } from './divide.ts';
 
 /** A cluster, with what it has of one Subscription. */
 export interface Site {
@@ -55,6 +55,7 @@ const passiveKinds =
 interface Member {
   readonly site: Site;
   readonly weight: number;
+  readonly subgroups?: readonly string[];
   readonly role: NonNullable<BaseSpec['role']>;
 }
 
@@ -65,8 +66,10 @@ export function schedule(input: ScheduleInput): Schedule {
   const { spec, sites, replicasOf } = input;
   const isDividing =
     isDynamic(spec) || (spec.schedulingStrategy === 'Dividing' && spec.subscribers.some(({ weight }) => weight));
+  // A lost cluster with all replicas of a replicated StatefulSet would leave none to the others, so dividing waits for it.
+  const mustWait = (feed: Feed): boolean => sites.some((site) => site.base?.role && mayRunUnseen(site, feed));
   const hasCount = (feed: Feed): boolean =>
-    replicasOf(feed) !== undefined || sites.some(({ base }) => base?.shares?.[feedId(feed)]);
+    (replicasOf(feed) !== undefined && !mustWait(feed)) || sites.some(({ base }) => base?.shares?.[feedId(feed)]);
   const divided = isDividing ? spec.feeds.filter(isDivisible).filter(hasCount) : [];
   const members = chooseMembers(spec, sites, divided.filter(isStateless));
   const dividedFor = digestOf(spec.subscribers);
@@ -78,14 +81,19 @@ export function schedule(input: ScheduleInput): Schedule {
     const shares = divide(feed, members, { ...input, dividedFor });
     const serving = shares.filter((_, i) => !isStateless(feed) || !members[i]?.site.isLost);
     const missing = (replicasOf(feed) ?? 0) - sum(serving.map(replicasIn));
-    if (missing > 0)
+    if (shares.some(({ isPending }) => isPending))
+      problems.push({
+        reason: 'Unschedulable',
+        message: `${feedText(feed)}: waiting for the clusters to report their capacity`,
+      });
+    else if (missing > 0)
       problems.push({
         reason: 'Unschedulable',
         message: `${feedText(feed)}: no cluster can take ${missing} of its replicas`,
       });
     return { id: feedId(feed), shares };
   });
-  const bindings = members.map(({ site, role }, i): [Site, BaseSpec] => [
+  const bindings = members.map(({ site, role, subgroups }, i): [Site, BaseSpec] => [
     site,
     {
       feeds:
@@ -93,6 +101,7 @@ export function schedule(input: ScheduleInput): Schedule {
           ? spec.feeds.filter((feed) => isStateless(feed) || passiveKinds.test(groupKindOf(feed)))
           : spec.feeds,
       role,
+      ...(spec.schedulingBySubGroup && subgroups && { subgroups }),
       ...(isDividing && {
         dividedFor,
         shares: Object.fromEntries(divisions.map(({ id, shares }) => [id, shares[i] ?? noShare])),
@@ -118,23 +127,34 @@ function chooseMembers(spec: SubscriptionSpec, sites: readonly Site[], movable: 
     .filter((site) => !repels(site, 'NoExecute') && (site.base?.role || !repels(site, 'NoSchedule')))
     .sort((a, b) => rank(a) - rank(b));
 
-  const weights = new Map<Site, number>();
+  const chosen = new Map<Site, { readonly weight: number; readonly subgroups: readonly string[] }>();
   const spares = new Set<Site>();
   for (const { clusterAffinity, weight = 0, subGroupStrategy } of spec.subscribers) {
     const selector = requirementsOf(clusterAffinity);
     const limit = (spec.schedulingBySubGroup && subGroupStrategy?.minClusters) || Infinity;
-    for (const [i, site] of eligible.filter(({ labels }) => matchesLabels(selector, labels)).entries()) {
-      if (i < limit) weights.set(site, (weights.get(site) ?? 0) + weight);
+    const subgroup = digestOf(clusterAffinity);
+    const matches = eligible.filter(({ labels }) => matchesLabels(selector, labels));
+    const incumbents = matches.filter(({ base }) => base?.subgroups?.includes(subgroup));
+    for (const [i, site] of [...new Set([...incumbents, ...matches])].entries()) {
+      const old = chosen.get(site) ?? { weight: 0, subgroups: [] };
+      if (i < limit) chosen.set(site, { weight: old.weight + weight, subgroups: [...old.subgroups, subgroup] });
       else spares.add(site);
     }
   }
   const members = sites.flatMap((site): Member[] => {
-    const weight = weights.get(site);
-    return weight === undefined ? [] : [{ site, weight, role: isAway(site, movable) ? 'Away' : 'Member' }];
+    const choice = chosen.get(site);
+    return choice === undefined ? [] : [{ site, ...choice, role: isAway(site, movable) ? 'Away' : 'Member' }];
   });
   if (members.some(({ role }) => role === 'Member')) return members;
-  const standIn = eligible.find((site) => spares.has(site) && !weights.has(site) && !site.isLost);
+  const standIn = eligible.find((site) => spares.has(site) && !chosen.has(site) && !site.isLost);
   return standIn ? [...members, { site: standIn, weight: 0, role: 'StandIn' }] : members;
+}
+
+/** Whether a stateful feed may be running in a lost cluster that no person has declared off. */
+function mayRunUnseen({ isLost, taints, releases }: Site, feed: Feed): boolean {
+  return (
+    isLost && !isStateless(feed) && releases.has(feedId(feed)) && !taints.some(({ effect }) => effect === 'NoExecute')
+  );
 }
 
 function isAway({ isLost, base, releases }: Site, movable: readonly Feed[]): boolean {
@@ -151,7 +171,7 @@ function isAway({ isLost, base, releases }: Site, movable: readonly Feed[]): boo
 function divide(
   feed: Feed,
   members: readonly Member[],
-  { spec, replicasOf, nowMs, dividedFor }: ScheduleInput & { readonly dividedFor: string },
+  { spec, sites, replicasOf, nowMs, dividedFor }: ScheduleInput & { readonly dividedFor: string },
 ): readonly Share[] {
   const [id, total] = [feedId(feed), replicasOf(feed)];
   const before = ({ site }: Member): Share =>
@@ -168,20 +188,19 @@ function divide(
   const isOpen = (member: Member): boolean => !isPinned(member) && member.role !== 'StandIn';
   const pinned = column(isPinned, (member) => before(member).replicas);
   const present = column(isOpen, (member) => before(member).replicas);
-  const wanted = Math.max(0, total - sum(pinned));
+  const dropped = sites.filter((site) => mayRunUnseen(site, feed) && !members.some((member) => member.site === site));
+  const stranded = dropped.map(({ releases }) => releases.get(id)?.spec.replicas ?? 0);
+  const wanted = Math.max(0, total - sum(pinned) - sum(stranded));
   const ownShares = (): readonly number[] => {
     if (isDynamic(spec)) return byCapacity(wanted, present, isPredicting ? [] : column(isOpen, capacityOf));
-    // A cluster that joins or returns takes no stateful replica from the others.
-    const isSettled =
-      !isStateless(feed) &&
-      sum(present) === wanted &&
-      members.every(({ site }) => (site.base?.dividedFor ?? dividedFor) === dividedFor);
-    return isSettled
-      ? present
-      : byWeight(
-          wanted,
-          column(isOpen, ({ weight }) => weight),
-        );
+    const ideal = byWeight(
+      wanted,
+      column(isOpen, ({ weight }) => weight),
+    );
+    // Only a change of the subscribers takes a stateful replica from one cluster to another.
+    const staysPut =
+      !isStateless(feed) && members.every(({ site }) => (site.base?.dividedFor ?? dividedFor) === dividedFor);
+    return staysPut ? towards(ideal, present) : ideal;
   };
   const own = ownShares();
 
@@ -203,7 +222,11 @@ function divide(
     return byWeight(absent, sum(weights) > 0 ? weights : column(isHere, () => 1));
   };
   const failover = isStateless(feed) ? failoverShares() : [];
-  return own.map((count, i) => ({ replicas: count + (pinned[i] ?? 0), failover: failover[i] ?? 0 }));
+  return members.map(({ site }, i) => {
+    const share = { replicas: (own[i] ?? 0) + (pinned[i] ?? 0), failover: failover[i] ?? 0 };
+    const isNew = site.releases.get(id)?.spec.replicas === undefined && replicasIn(share) === 0;
+    return isDynamic(spec) && isPredicting && isNew ? { ...share, isPending: true } : share;
+  });
 }
 
 function awaitsPrediction({ base, releases }: Site, id: string, nowMs: number): boolean {
