@@ -8,7 +8,7 @@ import {
 } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { type Duplex, Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
+import { finished, pipeline } from 'node:stream/promises';
 import { serviceUnavailable } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import type { Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
@@ -74,7 +74,11 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
     throw serviceUnavailable('the backend attempted to redirect this request, which is not permitted');
   }
   if (!connection) return { code: statusCode, headers: passedOn(response.headers), chunks: chunks(response) };
-  pipeline(request.socket, connection).catch(() => connection.destroy());
+  // `pipeline` would destroy the client's socket as soon as the other server closes, with the last output still queued.
+  const { socket } = request;
+  socket.pipe(connection).on('error', () => connection.destroy());
+  finished(socket, { writable: false }).catch(() => connection.destroy());
+  socket.once('finish', () => socket.destroy());
   const upgraded = { connection: 'Upgrade', upgrade: response.headers.upgrade ?? '' };
   return { code: 101, headers: { ...passedOn(response.headers), ...upgraded }, chunks: chunks(connection) };
 }
