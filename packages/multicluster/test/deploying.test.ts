@@ -93,7 +93,7 @@ t.test('ApplyLater waits for a change, and a bad override is reported and deploy
   t.match(await condition(), { reason: 'Failed', message: /Localization a.*cannot be overridden/ });
   await override('JSONPatch', '[{"op":"remove","path":"/no/such"}]');
   t.strictSame(await data(), { v: '3' });
-  t.strictSame((await parent.resource(events).list()).items.map(({ reason }) => reason).sort(), [
+  t.strictSame((await parent.resource(events).list()).items.map(({ reason = '' }) => reason).sort(), [
     'OverrideFailed',
     'OverrideSkipped',
   ]);
@@ -117,14 +117,12 @@ t.test("drift is corrected without the parent, and others' fields are left alone
   await merge(a.client, deployments, web, {
     spec: { minReadySeconds: 3, template: workload({ image: 'edited' }).spec.template },
   });
-  await a.client
-    .resource(horizontalPodAutoscalers)
-    .create({
-      apiVersion: 'autoscaling/v2',
-      kind: 'HorizontalPodAutoscaler',
-      metadata: web,
-      spec: { maxReplicas: 9, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } },
-    });
+  await a.client.resource(horizontalPodAutoscalers).create({
+    apiVersion: 'autoscaling/v2',
+    kind: 'HorizontalPodAutoscaler',
+    metadata: web,
+    spec: { maxReplicas: 9, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } },
+  });
   await scale(a, 'kube-controller-manager');
   await scale(b, 'script');
   await c.client.resource(deployments).delete(web).then(settle);
