@@ -58,6 +58,9 @@ export const allowedSkips: readonly AllowedSkip[] = [
   { reason: 'builds large images: make test-long', files: ['containers/real-programs.long.test.ts'] },
   // This depends on the kernel. `test/tools/in-vm.sh` runs it under Debian's.
   { reason: 'the kernel does not track connections of SCTP', files: ['dataplanes.test.ts'] },
+  // A machine can run only one of two tests. `test/tools/in-vm.sh` has systemd.
+  { reason: 'systemd is not running', files: ['containerd-runtime.long.test.ts'] },
+  { reason: 'systemd is running', files: ['containerd-runtime.long.test.ts'] },
 ];
 
 export function isAllowedSkip(file: string, reason: string): boolean {

@@ -46,6 +46,7 @@ export { removeTree } from './remove-tree.ts';
 export { type ServiceOptions, outsideService } from './service-cgroup.ts';
 export { exitCodeOfSignal, killExiting, killMarked, parseSignal, sendSignal, signalGroup } from './signals.ts';
 export { createSocketFactory } from './socket-factory.ts';
+export { hasSystemd, systemctl } from './systemd.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { missingPackages, toolEnvironment } from './tools.ts';
 export { type UnlinkedFile, O_PATH, unlinkedFilesOf } from './unlinked-files.ts';

@@ -16,30 +16,36 @@ const memoryFiles = ['memory.max', 'memory.limit_in_bytes'];
 /** No limit is `max` on v2, and a number near 2^63 on v1. */
 const isLimit = Number.isSafeInteger;
 
+/** Control files of both cgroup versions, with their values. */
+export type Limits = readonly (readonly [file: string, value: number | 'max'])[];
+
+export function writeLimits(pod: Cgroup, limits: Limits): void {
+  for (const [file, value] of limits) writeCgroupFile(pod, file, value);
+}
+
 /** @param maxPids `Infinity` for no limit */
-export function limitPod(pod: Cgroup, { linux }: PodSandboxConfig, maxPids: number): void {
-  writeCgroupFile(pod, 'pids.max', Number.isFinite(maxPids) ? maxPids : 'max');
+export function podLimits({ linux }: PodSandboxConfig, maxPids: number): Limits {
   const bytes = (linux?.resources?.memory_limit_in_bytes || Infinity) + overheadBytes;
-  if (isLimit(bytes)) for (const file of memoryFiles) writeCgroupFile(pod, file, bytes);
+  const memory = isLimit(bytes) ? memoryFiles.map((file) => [file, bytes] as const) : [];
+  return [['pids.max', Number.isFinite(maxPids) ? maxPids : 'max'], ...memory];
 }
 
 /**
- * Called when a container has started or was resized. The pod gets the CPU weight of all its containers, because
+ * The pod's limits after a container has started or was resized. The pod gets the CPU weight of all its containers, because
  * weights count only among siblings, and enough memory for their limits.
  */
-export function fitPodToContainers(pod: Cgroup): void {
+export function fittedLimits(pod: Cgroup): Limits {
   const containers = childCgroupNames(pod).map((name) => childCgroup(pod, name));
   const sumOf = (file: string): number =>
     containers
       .map((container) => Number(readCgroupFile(container, file)))
       .filter((value) => isLimit(value))
       .reduce((total, value) => total + value, 0);
-  for (const [file, max] of Object.entries({ 'cpu.shares': maxCpuShares, 'cpu.weight': maxCpuWeight })) {
-    const weight = sumOf(file);
-    if (weight > 0) writeCgroupFile(pod, file, Math.min(max, weight));
-  }
-  for (const file of memoryFiles) {
-    const bytes = sumOf(file) + overheadBytes;
-    if (bytes > Number(readCgroupFile(pod, file))) writeCgroupFile(pod, file, bytes);
-  }
+  const weights = Object.entries({ 'cpu.shares': maxCpuShares, 'cpu.weight': maxCpuWeight })
+    .map(([file, max]) => [file, Math.min(max, sumOf(file))] as const)
+    .filter(([, weight]) => weight > 0);
+  const memory = memoryFiles
+    .map((file) => [file, sumOf(file) + overheadBytes] as const)
+    .filter(([file, bytes]) => bytes > Number(readCgroupFile(pod, file) || Infinity));
+  return [...weights, ...memory];
 }

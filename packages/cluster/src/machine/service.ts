@@ -1,8 +1,8 @@
 /** The two ways to keep a host's supervisor running: in this process, or as a systemd unit. */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { codeOf, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { toolEnvironment } from '@flotilla/linux';
+import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
 import { packageFiles } from '../package-files.ts';
 import { processIdentity } from '../state/process-identity.ts';
 import { readRunning } from '../state/running-file.ts';
@@ -96,17 +96,8 @@ export async function stopMachine({ state, clock }: Pick<MachineContext, 'state'
   await waitUntil({ clock, signal: new AbortController().signal }, stillRuns);
 }
 
-/** The check of sd_booted(3). */
-const hasSystemd = (): boolean => existsSync('/run/systemd/system');
-
 function hasUnit({ root }: StateDirectory): boolean {
   return existsSync(unitFile) && readFileSync(unitFile, 'utf8').includes(` --state-dir ${argument(root)}\n`);
-}
-
-async function systemctl(...args: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await runProgram(['systemctl', ...args], { env: toolEnvironment() });
-  if (code !== 0) throw new OperatingError('SYSTEMD_FAILED', `systemctl ${args.join(' ')} failed: ${stderr.trim()}`);
-  return stdout.trim();
 }
 
 /** Quotes as systemd.syntax(7) says, and escapes specifiers. */

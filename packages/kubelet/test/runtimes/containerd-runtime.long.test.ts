@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, readdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -11,6 +11,7 @@ import {
   withContainerd,
   type Containerd,
 } from '@flotilla/runtime/test/support/containerd-bench';
+import { cgroupOf, childCgroup, hasSystemd, readCgroupFile, systemctl } from '@flotilla/linux';
 import { busyboxEntries, openPrivateRegistry, tarOf } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
@@ -62,10 +63,42 @@ t.test('the pause image is exempt from garbage collection', withContainerd, asyn
   test.equal(pause?.pinned, true);
 });
 
-t.test('the systemd cgroup driver is refused at the start', withContainerd, async (test) => {
+const withoutSystemd = { skip: withContainerd.skip || (hasSystemd() && 'systemd is running') };
+const withSystemd = { skip: withContainerd.skip || (!hasSystemd() && 'systemd is not running') };
+
+t.test('the systemd cgroup driver is refused without systemd', withoutSystemd, async (test) => {
   const other = await startContainerd({ systemdCgroup: true });
   test.teardown(() => other.close());
   await test.rejects(other.open(), /set SystemdCgroup = false/);
+});
+
+t.test('with the systemd cgroup driver a pod is a slice, whose limits outlast a reload', withSystemd, async (test) => {
+  const other = await startContainerd({ systemdCgroup: true });
+  test.teardown(() => other.close());
+  const node = await other.open();
+  test.teardown(() => node.close());
+  const bench = createBench(compliance, { ...node, node, logDirectory: other.directory, reopen: () => other.open() });
+  const resources = { memory_limit_in_bytes: 64 << 20 };
+  const sandbox = await bench.runtime.runPodSandbox({ config: { ...bench.sandboxConfig, linux: { resources } } });
+  test.teardown(() => bench.runtime.removePodSandbox(sandbox));
+  const container = {
+    container_id: await bench.create(sandbox.pod_sandbox_id, 'sleep 1000', { linux: { resources } }),
+  };
+  await bench.runtime.startContainer(container);
+  await bench.runtime.updateContainerResources({ ...container, linux: { memory_limit_in_bytes: 128 << 20 } });
+  await systemctl('daemon-reload');
+
+  const slice = 'kubepods-poduid_of_the_pod_0.slice';
+  const [pid = 0] = node.stats.processesOf(container);
+  const pod = childCgroup(cgroupOf(pid), '..');
+  test.match(pod[0]?.path, slice);
+  test.equal(Number(readCgroupFile(pod, 'pids.max')), 4096);
+  test.equal(Number(readCgroupFile(pod, 'memory.max') || readCgroupFile(pod, 'memory.limit_in_bytes')), 144 << 20);
+  await bench.runtime.stopPodSandbox(sandbox);
+  await bench.runtime.removePodSandbox(sandbox);
+  test.equal(readCgroupFile(pod, 'pids.max'), '');
+  test.equal(await systemctl('show', '--value', '--property=ActiveState', slice), 'inactive');
+  test.notOk(existsSync(`/run/systemd/system.control/${slice}.d`));
 });
 
 /** The kubelet on containerd: its pods end with the test. */

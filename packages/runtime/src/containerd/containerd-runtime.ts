@@ -4,7 +4,7 @@
  */
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
 import { defaultLogLimits, type NodeRuntime } from '@flotilla/cri';
-import { childCgroup, processesInCgroup } from '@flotilla/linux';
+import { childCgroup, hasSystemd, processesInCgroup } from '@flotilla/linux';
 import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
@@ -18,7 +18,7 @@ import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
 import { withImageImport } from './image-import.ts';
 import { rotateLogs } from './log-rotation.ts';
-import { podCgroupOf, usesSystemdDriver } from './pod-cgroups.ts';
+import { cgroupfsDriver, podCgroupOf, systemdDriver, usesSystemdDriver } from './pod-cgroups.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
 import { containerFilterToWire } from './to-wire.ts';
 
@@ -45,7 +45,7 @@ export interface ContainerdRuntimeOptions {
   readonly logger: Logger;
 }
 
-/** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer, `INVALID_OPTIONS` for its systemd driver */
+/** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer, `INVALID_OPTIONS` for its systemd driver without systemd */
 export async function startContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
   const { endpoint, podCidr, podMaxPids = defaultPodMaxPids, clock, logger } = options;
   const pins = await openSubPathPins(options.subPathDirectory, logger);
@@ -55,7 +55,6 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     createImageService(client, endpoint, options.registries ?? readRegistrySettings()),
     options,
   );
-  const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, pins, tell: notices.tell });
   const unavailable = (error: unknown): never => {
     client.close();
     const message = `${messageOf(error)}; start containerd, or set --container-runtime-endpoint`;
@@ -65,14 +64,17 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     const network_config = { pod_cidr: podCidr };
     await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config } }).catch(unavailable);
   }
-  await watch.look().catch(unavailable);
-  if (await usesSystemdDriver(client).catch(unavailable)) {
+  const cgroups = (await usesSystemdDriver(client).catch(unavailable)) ? systemdDriver : cgroupfsDriver;
+  if (cgroups === systemdDriver && !hasSystemd()) {
     client.close();
     throw new OperatingError(
       'INVALID_OPTIONS',
-      "containerd's systemd cgroup driver is not supported: set SystemdCgroup = false in its config.toml, and restart it",
+      'containerd uses the systemd cgroup driver, but systemd is not running: set SystemdCgroup = false in its config.toml, and restart it',
     );
   }
+  const { tell } = notices;
+  const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, cgroups, pins, tell });
+  await watch.look().catch(unavailable);
   const group = createTaskGroup();
   group.run('container events', (signal) => watch.listen(signal));
   group.run('container lists', (signal) => watch.follow(signal));
@@ -98,7 +100,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
       },
       processesOf({ container_id: id }) {
         const pod = watch.podOf(id);
-        return pod ? processesInCgroup(childCgroup(podCgroupOf(pod.metadata), id)) : [];
+        return pod ? processesInCgroup(childCgroup(podCgroupOf(cgroups, pod.metadata), cgroups.nameOf(id))) : [];
       },
     },
     streaming: criStreaming(client, service),

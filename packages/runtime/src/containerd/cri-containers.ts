@@ -10,14 +10,13 @@ import type {
   RuntimeNotice,
   RuntimeService,
 } from '@flotilla/cri';
-import { removeCgroup } from '@flotilla/linux';
 import { StatusCode, isRpcError } from '@flotilla/wire';
-import { fitPodToContainers, limitPod } from '../pod-cgroup.ts';
+import { fittedLimits, podLimits } from '../pod-cgroup.ts';
 import { ContainerWatch } from './container-watch.ts';
 import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
 import { fillVolumes } from './ctr.ts';
 import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
-import { podCgroupOf } from './pod-cgroups.ts';
+import { type CgroupDriver, podCgroupOf } from './pod-cgroups.ts';
 import { stopSandbox } from './stop-sandbox.ts';
 import type { SubPathPins } from './sub-path-pins.ts';
 import { containerConfigToWire, containerFilterToWire, sandboxConfigToWire, sandboxFilterToWire } from './to-wire.ts';
@@ -27,6 +26,7 @@ export interface CriContainersOptions {
   /** The address of containerd's socket. */
   readonly endpoint: string;
   readonly images: ImageService;
+  readonly cgroups: CgroupDriver;
   readonly pins: SubPathPins;
   readonly seccompDirectory: string;
   readonly podMaxPids: number;
@@ -43,7 +43,7 @@ export interface CriContainers {
 }
 
 export function createCriContainers(options: CriContainersOptions): CriContainers {
-  const { client, images, pins, seccompDirectory, podMaxPids, nodeAddress, tell } = options;
+  const { client, images, cgroups, pins, seccompDirectory, podMaxPids, nodeAddress, tell } = options;
   const { runtime } = client;
 
   const statusOf = async (id: string): Promise<PodSandboxStatus> => {
@@ -74,13 +74,12 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
   const tearDown = async (id: string): Promise<void> => {
     await stopSandbox(client, id);
     watch.announce();
-    for (const { metadata } of (await service.listPodSandbox({ filter: { id } })).items)
-      removeCgroup(podCgroupOf(metadata));
+    for (const { metadata } of (await service.listPodSandbox({ filter: { id } })).items) await cgroups.remove(metadata);
   };
 
-  const fitPodOf = (containerId: string): void => {
+  const fitPodOf = async (containerId: string): Promise<void> => {
     const pod = watch.podOf(containerId);
-    if (pod) fitPodToContainers(podCgroupOf(pod.metadata));
+    if (pod) await cgroups.limit(pod.metadata, fittedLimits(podCgroupOf(cgroups, pod.metadata)));
   };
 
   const service: RuntimeService = {
@@ -98,13 +97,17 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
 
     async runPodSandbox({ config, runtime_handler = '' }) {
       mkdirSync(config.log_directory, { recursive: true });
-      const cgroup = podCgroupOf(config.metadata);
+      const { metadata } = config;
       const running = failed(
-        runtime.RunPodSandbox({ config: sandboxConfigToWire(config), runtime_handler }),
+        runtime.RunPodSandbox({ config: sandboxConfigToWire(config, cgroups), runtime_handler }),
         'SANDBOX_FAILED',
       );
-      const sandbox = await running.catch((error: unknown) => endAfter(error, [() => void removeCgroup(cgroup)]));
-      limitPod(cgroup, config, podMaxPids);
+      const sandbox = await running.catch((error: unknown) => endAfter(error, [() => cgroups.remove(metadata)]));
+      try {
+        await cgroups.limit(metadata, podLimits(config, podMaxPids));
+      } catch (error) {
+        await endAfter(error, [() => service.removePodSandbox(sandbox)]);
+      }
       return sandbox;
     },
     stopPodSandbox: ({ pod_sandbox_id: id }) => endings.get(id) ?? end(id, () => tearDown(id)),
@@ -134,7 +137,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
         const request = {
           pod_sandbox_id,
           config: containerConfigToWire({ ...config, mounts }, place),
-          sandbox_config: sandboxConfigToWire(sandbox_config),
+          sandbox_config: sandboxConfigToWire(sandbox_config, cgroups),
         };
         return (await failed(runtime.CreateContainer(request), 'INVALID_CONTAINER')).container_id;
       });
@@ -152,7 +155,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       } finally {
         await pins.release(id);
       }
-      fitPodOf(id);
+      await fitPodOf(id);
     },
     async stopContainer({ container_id, timeout }, { signal } = {}) {
       const stop = unlessGone(runtime.StopContainer({ container_id, timeout: Math.ceil(timeout) }));
@@ -162,7 +165,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
     async updateContainerResources({ container_id, linux }) {
       const answer = runtime.UpdateContainerResources({ container_id, linux });
       await failed(answer, 'RUNTIME_FAILED', 'CONTAINER_NOT_FOUND');
-      fitPodOf(container_id);
+      await fitPodOf(container_id);
     },
     async removeContainer({ container_id }) {
       await failed(unlessGone(runtime.RemoveContainer({ container_id })), 'CONTAINER_STOP_FAILED');

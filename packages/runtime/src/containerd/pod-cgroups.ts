@@ -2,20 +2,63 @@
  * Pod cgroups on containerd. CRI has no limit on processes: Kubernetes sets it on the pod's cgroup, and so do we. runc
  * creates that cgroup with the sandbox, in every hierarchy, but leaves it behind.
  */
+import { rmSync } from 'node:fs';
 import type { PodSandboxMetadata } from '@flotilla/cri';
-import { type Cgroup, cgroupOf, childCgroup, mayManageCgroup } from '@flotilla/linux';
+import { type Cgroup, cgroupOf, childCgroup, mayManageCgroup, removeCgroup, systemctl } from '@flotilla/linux';
+import { type Limits, writeLimits } from '../pod-cgroup.ts';
 import type { CriClient } from './cri-client.ts';
 
-/** The sandbox's `cgroup_parent`, for containerd's cgroupfs driver. Without one, containers lie directly in /k8s.io. */
-export function cgroupParentOf({ uid, attempt }: PodSandboxMetadata): string {
-  return `/k8s.io/pod${uid}-${attempt}`;
+export interface CgroupDriver {
+  /** The path of a pod's cgroup, which is its sandbox's `cgroup_parent`. */
+  pathOf(pod: PodSandboxMetadata): string;
+  /** The name of a container's cgroup within its pod's. */
+  nameOf(containerId: string): string;
+  limit(pod: PodSandboxMetadata, limits: Limits): Promise<void> | void;
+  /** Idempotent. */
+  remove(pod: PodSandboxMetadata): Promise<void> | void;
 }
 
 /** Empty if the kubelet cannot write to the machine's cgroups. */
-export function podCgroupOf(pod: PodSandboxMetadata): Cgroup {
+export function podCgroupOf(driver: CgroupDriver, pod: PodSandboxMetadata): Cgroup {
   const top = cgroupOf('self').map((directory) => ({ ...directory, path: directory.mountPoint }));
-  return childCgroup(top.filter(mayManageCgroup), cgroupParentOf(pod));
+  return childCgroup(top.filter(mayManageCgroup), driver.pathOf(pod));
 }
+
+export const cgroupfsDriver: CgroupDriver = {
+  pathOf: ({ uid, attempt }) => `/k8s.io/pod${uid}-${attempt}`,
+  nameOf: (containerId) => containerId,
+  limit: (pod, limits) => writeLimits(podCgroupOf(cgroupfsDriver, pod), limits),
+  remove: (pod) => void removeCgroup(podCgroupOf(cgroupfsDriver, pod)),
+};
+
+/** In the name of a slice, each dash begins another level. */
+const sliceOf = ({ uid, attempt }: PodSandboxMetadata): string =>
+  `kubepods-pod${uid.replace(/\W/gu, '_')}_${attempt}.slice`;
+
+const unitProperties: Readonly<Record<string, string>> = {
+  'pids.max': 'TasksMax',
+  'memory.max': 'MemoryMax',
+  'memory.limit_in_bytes': 'MemoryMax',
+  'cpu.weight': 'CPUWeight',
+  'cpu.shares': 'CPUShares',
+};
+
+/** Limits are properties of the pod's slice, because systemd overwrites the control files whenever it reloads. */
+export const systemdDriver: CgroupDriver = {
+  pathOf: (pod) => `/kubepods.slice/${sliceOf(pod)}`,
+  nameOf: (containerId) => `cri-containerd-${containerId}.scope`,
+  async limit(pod, limits) {
+    const properties = limits.map(([file, value]) => `${unitProperties[file]}=${value === 'max' ? 'infinity' : value}`);
+    if (properties.length > 0) await systemctl('set-property', '--runtime', sliceOf(pod), ...properties);
+  },
+  async remove(pod) {
+    await systemctl('stop', sliceOf(pod));
+    // `systemctl revert` would reload all units.
+    rmSync(`/run/systemd/system.control/${sliceOf(pod)}.d`, { recursive: true, force: true });
+    // On v1, runc also uses hierarchies that systemd does not manage.
+    removeCgroup(podCgroupOf(systemdDriver, pod));
+  },
+};
 
 interface ContainerdConfig {
   readonly containerd?: {
@@ -24,7 +67,7 @@ interface ContainerdConfig {
   };
 }
 
-/** With the systemd driver, runc would reject the `cgroup_parent` of every pod. */
+/** As in Kubernetes 1.34, the runtime's configuration chooses the driver. */
 export async function usesSystemdDriver({ runtime }: CriClient): Promise<boolean> {
   const { info } = await runtime.Status({ verbose: true });
   const { containerd } = JSON.parse(info['config'] ?? '{}') as ContainerdConfig;

@@ -11,14 +11,14 @@ import type {
 } from '@flotilla/cri';
 import { runtime } from '@flotilla/wire/cri';
 import { maskedPaths, readOnlyPaths } from '../masked-paths.ts';
-import { cgroupParentOf } from './pod-cgroups.ts';
+import type { CgroupDriver } from './pod-cgroups.ts';
 
 const cri = runtime.v1;
 
 type WireSandboxConfig = runtime.v1.PodSandboxConfig.$Properties;
 type WireContainerConfig = runtime.v1.ContainerConfig.$Properties;
 
-export function sandboxConfigToWire(config: PodSandboxConfig): WireSandboxConfig {
+export function sandboxConfigToWire(config: PodSandboxConfig, cgroups: CgroupDriver): WireSandboxConfig {
   const { metadata, hostname, log_directory, labels, annotations, dns_config: dns } = config;
   const { namespace_options: options, privileged = false } = config.linux?.security_context ?? {};
   return {
@@ -30,7 +30,7 @@ export function sandboxConfigToWire(config: PodSandboxConfig): WireSandboxConfig
     annotations,
     port_mappings: config.port_mappings.map((port) => ({ ...port, protocol: cri.Protocol[port.protocol] })),
     linux: {
-      cgroup_parent: cgroupParentOf(metadata),
+      cgroup_parent: cgroups.pathOf(metadata),
       security_context: { namespace_options: namespaceOptions(options), privileged },
       sysctls: { ...config.linux?.sysctls },
     },

@@ -15,7 +15,7 @@ import {
   sendSignal,
   writeCgroupFile,
 } from '@flotilla/linux';
-import { fitPodToContainers, maxCpuShares, maxCpuWeight } from '../pod-cgroup.ts';
+import { fittedLimits, maxCpuShares, maxCpuWeight, writeLimits } from '../pod-cgroup.ts';
 import type { Program } from './isolation.ts';
 
 export interface ContainerCgroup {
@@ -47,7 +47,7 @@ export function containerCgroup(pod: Cgroup, id: string): ContainerCgroup {
         const settings = directory.version === 1 ? v1Settings(resources) : v2Settings(resources);
         for (const [file, value] of settings) writeCgroupFile([directory], file, value);
       }
-      fitPodToContainers(pod);
+      writeLimits(pod, fittedLimits(pod));
     },
     enter: (program) => ({
       ...program,

@@ -19,7 +19,7 @@ import {
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
-import { limitPod } from '../pod-cgroup.ts';
+import { podLimits, writeLimits } from '../pod-cgroup.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
 import type { SandboxRecord } from '../process/container-record.ts';
 import type { ContainerContext, Isolation } from '../process/isolation.ts';
@@ -80,7 +80,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       try {
         endings.unshift(() => void removeCgroup(podCgroup(id)));
         createParentCgroup(podCgroup(id));
-        limitPod(podCgroup(id), config, podMaxPids);
+        writeLimits(podCgroup(id), podLimits(config, podMaxPids));
         for (const { open, close } of sharedBy(config)) {
           await open(namespaces, id);
           endings.unshift(() => close(namespaces, id));

@@ -11,7 +11,7 @@ import type { ContainerConfig, Mount, PodSandboxConfig } from '@flotilla/cri';
 import { childCgroup, createParentCgroup, userNamespaceOf } from '@flotilla/linux';
 import type { RunStep, StepMount, StepRunner } from '@flotilla/oci/build';
 import { type OwnedNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
-import { defaultPodMaxPids, limitPod } from '../pod-cgroup.ts';
+import { defaultPodMaxPids, podLimits, writeLimits } from '../pod-cgroup.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
 import { programStarted } from '../process/container-process.ts';
 import type { Program } from '../process/isolation.ts';
@@ -104,7 +104,7 @@ export function createStepRunner({ namespaces, address, router, connect }: StepR
     } as const;
     const podCgroup = childCgroup(namespaces.cgroup, id);
     createParentCgroup(podCgroup);
-    limitPod(podCgroup, pod.config, defaultPodMaxPids);
+    writeLimits(podCgroup, podLimits(pod.config, defaultPodMaxPids));
     const cgroup = containerCgroup(podCgroup, 'container');
     cgroup.limit({});
     keepImage(directory, { layers, canOverlay: true, volumes: [] });

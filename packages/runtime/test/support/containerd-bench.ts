@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { cgroupOf, childCgroup, removeCgroup, removeTree } from '@flotilla/linux';
+import { cgroupOf, childCgroup, hasSystemd, removeCgroup, removeTree } from '@flotilla/linux';
 import { openContainerdRuntime } from '@flotilla/runtime';
 import {
   type LayerEntry,
@@ -72,6 +72,9 @@ while :; do sh -c 'echo $$ >"$1/pid"; exec containerd --config "$1/config.toml"'
 cat
 exit`;
 
+/** runc passes process IDs to systemd, so both need the same PID namespace. */
+const besideSystemd = 'containerd --config "$1/config.toml" 2>>"$1/log" & cat; kill $!; wait';
+
 export async function startContainerd({ systemdCgroup = false } = {}): Promise<Containerd> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
   const couldForward = readFileSync(forwarding, 'utf8');
@@ -88,7 +91,9 @@ export async function startContainerd({ systemdCgroup = false } = {}): Promise<C
   const unmount = (): void => void spawnSync('umount', ['--lazy', subPathDirectory]);
   process.once('exit', unmount);
   const namespaces = ['--mount', '--propagation=slave', '--pid', '--fork', '--kill-child', '--mount-proc'];
-  const child = spawn('unshare', [...namespaces, 'sh', '-c', firstProcess, 'sh', directory], {
+  const command =
+    systemdCgroup && hasSystemd() ? ['sh', '-c', besideSystemd] : [...namespaces, 'sh', '-c', firstProcess];
+  const child = spawn('unshare', [...command, 'sh', directory], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   });
