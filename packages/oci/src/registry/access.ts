@@ -16,7 +16,7 @@ export interface Challenge {
 export function parseChallenges(header: string): readonly Challenge[] {
   const challenges: { scheme: string; parameters: Map<string, string> }[] = [];
   for (const [, scheme, name, quoted, plain] of header.matchAll(
-    /(\w+)\s+(?=\w+\s*=)|(\w+)\s*=\s*(?:"([^"]*)"|([^\s,]+))/g,
+    /\b(\w+)\s+(?=\w+\s*=)|\b(\w+)\s*=\s*(?:"([^"]*)"|([^\s,]+))/g,
   )) {
     if (scheme !== undefined) challenges.push({ scheme: scheme.toLowerCase(), parameters: new Map() });
     else if (name !== undefined) challenges.at(-1)?.parameters.set(name.toLowerCase(), quoted ?? plain ?? '');
