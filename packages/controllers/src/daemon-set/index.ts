@@ -182,7 +182,7 @@ async function writeStatus(
     updatedNumberScheduled: updated.length,
     numberAvailable: available.length,
     numberUnavailable: wanted.length - available.length,
-    ...(history.collisionCount > 0 && { collisionCount: history.collisionCount }),
+    collisionCount: history.collisionCount || set.status?.collisionCount,
     ...(set.status?.conditions && { conditions: set.status.conditions }),
   };
   const reported = { ...set, status };
