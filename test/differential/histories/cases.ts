@@ -4,6 +4,7 @@ import {
   deployments,
   endpoints,
   jobs,
+  namespaces,
   persistentVolumeClaims,
   podDisruptionBudgets,
   pods,
@@ -67,6 +68,11 @@ const steps: Record<string, History['stepsIn']> = {
   'a claim warns that its class has no provisioner': ({ namespace }) => [
     create(storageClasses, namespace, { provisioner: 'kubernetes.io/no-provisioner' }),
     create(persistentVolumeClaims, 'data', { spec: claimSpec(namespace) }),
+  ],
+  'a pod outlives its grace period in a deleted namespace': ({ namespace }) => [
+    create(pods, 'slow', template),
+    onPod('terminate slowly', 0),
+    remove(namespaces, namespace),
   ],
   'handwritten Endpoints go with their Service': () => [
     create(services, 'web', { spec: { ports: [{ port: 80 }] } }),

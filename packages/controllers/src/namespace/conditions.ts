@@ -1,6 +1,6 @@
 /** The conditions that report the remaining content of a terminating namespace, in the words of Kubernetes. */
 import { type NamespaceCondition, deepEqual } from '@flotilla/api';
-import type { Content } from './content.ts';
+import { type Content, podsKey } from './content.ts';
 
 /** Condition → its reason and message when nothing is wrong. */
 const fine = {
@@ -22,7 +22,8 @@ export function contentConditions(
   content: Content,
   now: string,
 ): readonly NamespaceCondition[] {
-  const troubles = troublesOf(content);
+  // Kubernetes counts the remaining objects only once the pods are gone. Until then, only our event names them.
+  const troubles = troublesOf(content.remaining.has(podsKey) ? { ...content, remaining: new Map() } : content);
   const wanted = (Object.keys(fine) as ConditionType[]).map((type) => {
     const trouble = troubles[type];
     const [reason, message] = trouble ?? fine[type];

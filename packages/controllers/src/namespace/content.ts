@@ -3,7 +3,7 @@
  * that pods end before the objects that they need are deleted. It is listed from the server, not from a cache: nothing
  * may be overlooked.
  */
-import type { KubeObject } from '@flotilla/api';
+import { type KubeObject, type Namespace, type Pod, isFinished } from '@flotilla/api';
 import {
   type ApiClient,
   type ResourceType,
@@ -26,6 +26,22 @@ export interface Content {
 
 export function isEmpty({ remaining, staleVersions, failures }: Content): boolean {
   return remaining.size === 0 && staleVersions.length === 0 && failures.length === 0;
+}
+
+/** The key of pods in `remaining`. */
+export const podsKey = 'pods.';
+
+/** Adds a failure if pods without finalizers outlive the longest of their grace periods, counted from the namespace's deletion. */
+export function withOverduePods(content: Content, { metadata: namespace }: Namespace, nowMs: number): Content {
+  const pods = (content.remaining.get(podsKey) ?? []) as readonly Pod[];
+  const waitedSeconds = (nowMs - Date.parse(namespace.deletionTimestamp ?? '')) / 1000;
+  const isAwaited = (pod: Pod): boolean =>
+    Boolean(pod.metadata.finalizers?.length) ||
+    (!isFinished(pod) && waitedSeconds < (pod.spec.terminationGracePeriodSeconds ?? 0));
+  // A delete also returns a pod that it has removed at once.
+  if (pods.some(isAwaited) || pods.every(({ metadata }) => !metadata.deletionGracePeriodSeconds)) return content;
+  const failure = `unexpected items still remain in namespace: ${namespace.name} for gvr: /v1, Resource=pods`;
+  return { ...content, failures: [...content.failures, failure] };
 }
 
 /** How many objects are deleted at a time. */

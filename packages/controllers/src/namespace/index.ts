@@ -7,7 +7,7 @@ import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
 import { blockedDeletions } from '../framework/blocked-deletions.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { contentConditions, troublesText } from './conditions.ts';
-import { type Content, deleteContent, isEmpty } from './content.ts';
+import { type Content, deleteContent, isEmpty, withOverduePods } from './content.ts';
 
 /** Content can take time to go (grace periods, other finalizers), so check again this often. */
 const recheckMs = 500;
@@ -27,7 +27,7 @@ export const namespaceController: ControllerDefinition = {
       const namespace = caches.of(namespaces).get(key);
       if (!namespace || namespace.metadata.deletionTimestamp === undefined) return undefined;
       if (!namespace.spec.finalizers?.includes(namespaceFinalizer)) return undefined;
-      const content = await deleteContent(client, key, signal);
+      const content = withOverduePods(await deleteContent(client, key, signal), namespace, clock.wallMs());
       if (isEmpty(content)) return await finalize(client, namespace, signal);
       await blocked.tell(namespace, troublesText(content), signal);
       await tellRemaining(client, { namespace, content, now: timestamp(clock.wallMs()) }, signal);
