@@ -3,8 +3,9 @@
  * mean the same, and clients send either.
  */
 import { isRecord } from '@flotilla/base';
-import { deepEqual } from './object-rules.ts';
+import { deepEqual, entryOf } from './object-rules.ts';
 import type { Field, Model, Schema } from './schema/schema.ts';
+import { parseQuantity } from './units/quantity.ts';
 
 const writtenFields = new WeakMap<Model['fields'], readonly (readonly [string, Field])[]>();
 
@@ -52,6 +53,19 @@ export function inStoredForm<T>(schema: Schema, value: T, stored: unknown): T {
     else if (now !== undefined && isEmptyStruct(field, now)) delete result[key];
   }
   return result as T;
+}
+
+/** Returns `stored` with each quantity spelled as in `value`, if both are the same amount: `1Gi` and `1073741824`. */
+export function respelled<T>(schema: Schema | undefined, stored: T, value: unknown): T {
+  if (!schema || deepEqual(stored, value)) return stored;
+  if (schema.type === 'quantity' && typeof stored === 'string' && typeof value === 'string')
+    return parseQuantity(stored).nanos === parseQuantity(value).nanos ? (value as T) : stored;
+  if (schema.type === 'list' && Array.isArray(stored) && Array.isArray(value))
+    return stored.map((item: unknown, index) => respelled(schema.items, item, value[index])) as T;
+  if ((schema.type !== 'model' && schema.type !== 'map') || !isRecord(stored) || !isRecord(value)) return stored;
+  const schemaAt = (key: string) => (schema.type === 'map' ? schema.values : entryOf(schema.fields, key)?.schema);
+  const entries = Object.entries(stored).map(([key, inner]) => [key, respelled(schemaAt(key), inner, value[key])]);
+  return Object.fromEntries(entries) as T;
 }
 
 /** A quantity is a struct in Go too. */

@@ -259,6 +259,7 @@ export {
   gone,
   internalError,
   invalidObject,
+  isConflict,
   isReason,
   leaderFenced,
   methodNotAllowed,
@@ -296,6 +297,7 @@ export { servedPart } from './write/served-part.ts';
 export type { ServedPart } from './write/served-part.ts';
 export { applyConfiguration, managersOfWrite, trackUpdate } from './apply/managed-fields.ts';
 export { withFields } from './apply/unowned.ts';
+export { withCreator } from './apply/managed-fields.ts';
 export { storedIfUnchanged } from './apply/managers.ts';
 export type { Configuration, TrackedWrite } from './apply/managed-fields.ts';
 export type { Manager, Writer } from './apply/managers.ts';

@@ -63,6 +63,16 @@ export function isReason(error: unknown, reason: StatusReason): error is ApiErro
   return error instanceof ApiError && error.reason === reason;
 }
 
+/**
+ * True if the object has changed or was replaced: read it again and retry. A patch that names the uid of a replaced object is rejected
+ * as Invalid, which counts too. A lost fence does not.
+ */
+export function isConflict(error: unknown): error is ApiError {
+  if (!(error instanceof ApiError)) return false;
+  const { causes = [] } = error.status.details ?? {};
+  return error.reason === 'Conflict' || causes.some(({ field }) => field === 'metadata.uid');
+}
+
 /** The subject of an error: the group and resource of the URL, e.g. `{ group: 'apps', resource: 'deployments' }`. */
 export interface GroupResource {
   readonly group: string;

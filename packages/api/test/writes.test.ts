@@ -10,6 +10,7 @@ import {
   customKinds,
   definitionSource,
   deletion,
+  isConflict,
   objectWrite,
 } from '@flotilla/api';
 
@@ -105,7 +106,34 @@ const health = (allocated: object): Write =>
 /** The outcome is a pattern for the rejection, or a path of the written object with its value. */
 type Row = readonly [string, ReturnType<typeof objectOf>, Write, RegExp | readonly [path: string, value: unknown]];
 
+const daemonSet = objectOf('apps/v1 DaemonSet', { spec: { selector: { matchLabels: labels }, template } });
+const metadataPatch = (metadata: object): Write => ({ verb: 'strategic', body: { metadata } });
+const memory = (amount: string) => ({
+  spec: { containers: [{ name: 'c', image: 'i', resources: { requests: { memory: amount } } }] },
+});
+
 const rows: readonly Row[] = [
+  ['a uid in a patch is immutable', pod, metadataPatch({ uid: 'other' }), /metadata.uid: .* field is immutable/u],
+  ['some kinds check a new generateName', pod, metadataPatch({ generateName: '!' }), /generateName: Invalid/u],
+  ['and others do not', daemonSet, metadataPatch({ generateName: '!' }), ['metadata.generateName', '!']],
+  [
+    'a template generation is a number',
+    daemonSet,
+    metadataPatch({ annotations: { 'deprecated.daemonset.template.generation': 'x' } }),
+    /invalid syntax/u,
+  ],
+  [
+    'a quantity in another notation is no change',
+    objectOf('v1 Pod', memory('1Ki')),
+    { verb: 'strategic', body: memory('1024') },
+    ['metadata.generation', 1],
+  ],
+  [
+    'a new finalizer takes the place of a repeated one',
+    objectOf('v1 Secret', { metadata: { name: 'a', finalizers: ['a/a', 'a/a', 'a/b'] } }),
+    metadataPatch({ finalizers: ['a/z'] }),
+    ['metadata.finalizers', ['a/a', 'a/z', 'a/b']],
+  ],
   [
     'a pod with pod-level resources is not resized',
     objectOf('v1 Pod', { spec: { containers, resources: { requests: { cpu: '2' } } } }),
@@ -245,6 +273,21 @@ for (const [title, object, change, outcome] of rows) {
     );
   });
 }
+
+t.test('a patch for a replaced object counts as a conflict', async (t) => {
+  t.ok(isConflict(t.throws(() => write(kindOf(pod), created(pod), statusPatch({ metadata: { uid: 'other' } })))));
+});
+
+t.test('a collision count of 0 is not dropped', async (t) => {
+  const counted = (stored: KubeObject, collisionCount: number | null): KubeObject =>
+    write(kindOf(daemonSet), stored, statusPatch({ status: { collisionCount } }));
+  t.throws(() => counted(counted(created(daemonSet), 0), null), /cannot be decremented/u);
+});
+
+t.test('the name of a certificate request is a path segment', async (t) => {
+  const request = objectOf('certificates.k8s.io/v1 CertificateSigningRequest', { metadata: { name: 'a/b' } });
+  t.throws(() => created(request), /metadata.name: .* may not contain '\/'/u);
+});
 
 t.test('a pod that is deleted at once is returned as marked', async (t) => {
   t.match(deletion(kindOf(pod).resource, created(pod), {}, 0), {

@@ -2,19 +2,17 @@
  * The errors of a call: `ApiError` (from @flotilla/api) if the server rejected it, or `OperatingError` with the codes
  * below if there was no response. Callers match them with these predicates.
  */
-import { ApiError, isReason } from '@flotilla/api';
+import { ApiError, isConflict, isReason } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import { apiUnreachable } from './unreachable.ts';
 
-export { ApiError };
+export { ApiError, isConflict };
 export { apiUnreachable, isAborted, unreachable } from './unreachable.ts';
 
 /** The server or the protocol does not support the call. */
 export const apiUnimplemented = 'API_UNIMPLEMENTED';
 
 export const isNotFound = (error: unknown): error is ApiError => isReason(error, 'NotFound');
-/** The resourceVersion changed: read again and retry. Does not include a lost fence. */
-export const isConflict = (error: unknown): error is ApiError => isReason(error, 'Conflict');
 export const isAlreadyExists = (error: unknown): error is ApiError => isReason(error, 'AlreadyExists');
 export const isInvalid = (error: unknown): error is ApiError => isReason(error, 'Invalid');
 export const isUnauthorized = (error: unknown): error is ApiError => isReason(error, 'Unauthorized');

@@ -121,6 +121,12 @@ export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: r
   return withManagers(object, capped([...others.filter((manager) => manager !== before), after]));
 }
 
+/** Records the writer of an object that is answered and never stored, such as a review. */
+export function withCreator(kind: Kind, object: KubeObject, creator: Pick<Writer, 'name' | 'time'>): KubeObject {
+  const writer: Writer = { ...creator, operation: 'Update', apiVersion: kind.apiVersion, subresource: '' };
+  return trackUpdate({ kind, live: undefined, writer, resetFields: [] }, object, managersOfWrite(undefined, object));
+}
+
 /** The `managedFields` to start from: those in the request, if any, or else the stored ones. */
 export function managersOfWrite(live: KubeObject | undefined, sent: KubeObject | undefined): readonly Manager[] {
   const managedFields = sent?.metadata.managedFields;

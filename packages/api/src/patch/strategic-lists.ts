@@ -99,20 +99,31 @@ function placesByKey(list: readonly unknown[], keyOfItem: (item: unknown) => unk
 }
 
 interface ScalarListPatch {
-  readonly items: readonly unknown[];
+  readonly items: readonly unknown[] | undefined;
   readonly deleted: readonly unknown[];
-  readonly order: readonly unknown[];
+  readonly order: readonly unknown[] | undefined;
 }
 
 export function mergeScalarLists(
   target: readonly unknown[],
-  { items, deleted, order }: ScalarListPatch,
+  { items, deleted, order = items }: ScalarListPatch,
 ): readonly unknown[] {
-  checkOrder(items, order);
   const gone = new Set(deleted);
   const kept = target.filter((item) => !gone.has(item));
-  const merged = items.length === 0 ? kept : [...new Set([...kept, ...items])];
-  return ordered(merged, { live: target, order, keyOf: (item) => item });
+  if (!order) return kept;
+  checkOrder(items ?? [], order);
+  const merged = items ? [...new Set([...kept, ...items])] : kept;
+  return ordered(merged, { live: inPlaceOfRepeats(target, items ?? []), order, keyOf: (item) => item });
+}
+
+/**
+ * Kubernetes merges within the live list's memory if that has room, which is up to the next power of two. New items then take the places
+ * of repeated ones: `a a b` and `z` give `a z b`, but `a b` and `z` give `z a b`.
+ */
+function inPlaceOfRepeats(live: readonly unknown[], items: readonly unknown[]): readonly unknown[] {
+  if (live.length + items.length > 2 ** Math.ceil(Math.log2(live.length))) return live;
+  const [places, left] = [firstPlaces(live), [...items]];
+  return live.map((item, index) => (places.get(item) === index ? item : (left.pop() ?? item)));
 }
 
 interface Ordering {
@@ -129,9 +140,11 @@ function ordered(items: readonly unknown[], { live, order, keyOf }: Ordering): r
   const ranks = firstPlaces(order);
   const rank = (item: unknown): number => ranks.get(keyOf(item)) ?? -1;
   const named = items.filter((item) => rank(item) >= 0).sort((a, b) => rank(a) - rank(b));
-  const others = items.filter((item) => rank(item) < 0);
   const livePlaces = firstPlaces(live.map(keyOf));
-  return merge(named, others, (item) => livePlaces.get(keyOf(item)) ?? -1);
+  const livePlace = (item: unknown): number => livePlaces.get(keyOf(item)) ?? -1;
+  // Items with the same key move to the first of them.
+  const others = items.filter((item) => rank(item) < 0).sort((a, b) => livePlace(a) - livePlace(b));
+  return merge(named, others, livePlace);
 }
 
 function firstPlaces(keys: readonly unknown[]): ReadonlyMap<unknown, number> {

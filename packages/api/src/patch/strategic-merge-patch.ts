@@ -94,13 +94,8 @@ function mergeList(
     return given === undefined ? target.filter((item) => !gone.has(item)) : items;
   }
   const order = listDirective(patch, `${setOrderPrefix}${key}`);
-  if (patchMergeKey === undefined) {
-    return mergeScalarLists(target, {
-      items,
-      deleted,
-      order: order ?? items,
-    });
-  }
+  if (patchMergeKey === undefined)
+    return mergeScalarLists(target, { items: given === undefined ? undefined : items, deleted, order });
   const itemSchema = field?.schema.type === 'list' ? field.schema.items : undefined;
   return mergeObjectLists(target, {
     items,

@@ -12,7 +12,14 @@ import type { Model } from '../schema/schema.ts';
 import { ageColumn, nameColumn } from '../columns.ts';
 import { apiVersionOf } from './kind-registry.ts';
 import { freshMetadata, metadataFromOld, withMetadata } from '../object-rules.ts';
-import { finalizerWarnings, validateMetadata, validateMetadataUpdate, type NameRule } from '../validation/metadata.ts';
+import {
+  finalizerWarnings,
+  validateMetadata,
+  validateMetadataUpdate,
+  type MetadataRules,
+  type NameRule,
+} from '../validation/metadata.ts';
+import { pathSegmentProblems } from '../validation/names.ts';
 
 /** An additional version of a resource. Group, kind and plural default to those of the storage version. */
 export interface VersionDefinition<T extends KubeObject, Stored extends KubeObject> {
@@ -43,6 +50,10 @@ export interface KindDefinition<T extends KubeObject> {
   /** Default: `/registry/` and the plural. Set it where Kubernetes uses another prefix. */
   readonly storagePrefix?: string;
   readonly nameRule: NameRule;
+  /** Whether an update may set a `generateName` that breaks `nameRule`, as a write to the status may. */
+  readonly checksNameOnCreateOnly?: boolean;
+  /** The rules of metadata in a write to the status, where they differ from the usual ones. */
+  readonly statusMetadata?: Partial<MetadataRules>;
   /** Whether finalizers without a domain are accepted, with a warning. */
   readonly takesPlainFinalizers?: boolean;
   /** A warning on create, for example that no controller acts on the object yet. */
@@ -141,6 +152,9 @@ function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strate
 function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, versions: readonly Kind[]): Resource<T> {
   const { group, plural, kind, namespaced, nameRule, notice, takesPlainFinalizers = false } = definition;
   const rules = { namespaced, nameRule, takesPlainFinalizers };
+  const lenient = { ...rules, nameRule: pathSegmentProblems };
+  const updateRules = definition.checksNameOnCreateOnly ? lenient : rules;
+  const statusRules = { ...lenient, ...definition.statusMetadata };
   const statusDefaults = (object: T): T => definition.statusDefaults?.(object) ?? object;
   return {
     group,
@@ -165,11 +179,11 @@ function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, version
     statusDefaults,
     validate: (object) => [...validateMetadata(object.metadata, rules), ...(definition.validate?.(object) ?? [])],
     validateUpdate: (object, old) => [
-      ...validateMetadataUpdate(object.metadata, old.metadata, rules),
+      ...validateMetadataUpdate(object.metadata, old.metadata, updateRules),
       ...((definition.validateUpdate ?? definition.validate)?.(object, old) ?? []),
     ],
     validateStatusUpdate: (object, old) => [
-      ...validateMetadataUpdate(object.metadata, old.metadata, rules),
+      ...validateMetadataUpdate(object.metadata, old.metadata, statusRules),
       ...(definition.validateStatusUpdate?.(object, old) ?? []),
     ],
     warnings: (object, old) => [

@@ -7,7 +7,7 @@ import { dnsLabelProblems, labelValueProblems, qualifiedNameProblems } from './n
 /** Texts of what is wrong with a name; see names.ts. */
 export type NameRule = (name: string) => readonly string[];
 
-interface MetadataRules {
+export interface MetadataRules {
   readonly namespaced: boolean;
   readonly nameRule: NameRule;
   /** Finalizers need no domain in their name. */

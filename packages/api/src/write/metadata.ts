@@ -40,11 +40,11 @@ export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target, id
   return { ...rest, ...(kind.namespaced && { namespace }), ...identity };
 }
 
-/** The metadata of an object that replaces `old`: what identifies it stays. Validation rejects a change of how it is being deleted. */
+/** The metadata of an object that replaces `old`: what identifies it stays. Validation rejects a change of its uid, or of how it is being deleted. */
 export function keptMetadata(metadata: NamedMeta, old: NamedMeta): NamedMeta {
   const { selfLink: _selfLink, managedFields: _managedFields, ...rest } = metadata;
-  const { uid, creationTimestamp, deletionTimestamp = rest.deletionTimestamp, resourceVersion } = old;
-  const { deletionGracePeriodSeconds = old.deletionGracePeriodSeconds } = rest;
+  const { creationTimestamp, deletionTimestamp = rest.deletionTimestamp, resourceVersion } = old;
+  const { uid = old.uid, deletionGracePeriodSeconds = old.deletionGracePeriodSeconds } = rest;
   return {
     ...rest,
     uid,
@@ -116,8 +116,7 @@ export function checkPreconditions(preconditions: ObjectPreconditions, { metadat
 
 /** The resourceVersion of a written object must be the current one. @throws ApiError Conflict, Invalid. */
 export function checkVersion(sent: KubeObject, stored: KubeObject, target: Target, part: Part): void {
-  const { uid, resourceVersion = '' } = sent.metadata;
-  checkPreconditions({ uid }, stored, target);
+  const { resourceVersion = '' } = sent.metadata;
   if (resourceVersion === stored.metadata.resourceVersion) return;
   if (resourceVersion !== '' && resourceVersion !== '0') throw conflict(resourceOf(target), target.name);
   if (!(part.allowUnconditionalUpdate ?? target.kind.resource.strategy.allowUnconditionalUpdate)) {

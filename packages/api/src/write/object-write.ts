@@ -16,7 +16,7 @@ import type { FieldError } from '../field-error.ts';
 import type { KubeObject } from '../object.ts';
 import { withMetadata } from '../object-rules.ts';
 import { generatedName } from '../random-name.ts';
-import { inStoredForm } from '../go-form.ts';
+import { inStoredForm, respelled } from '../go-form.ts';
 import { alreadyExists, badRequest, conflict, invalidObject, methodNotAllowed, notFound } from '../status.ts';
 import { timestamp } from '../units/time.ts';
 import { isOver } from './deletion.ts';
@@ -147,9 +147,11 @@ function replacement(
         throw absent();
       }
       const sent = desired(stored);
+      // In a patch of the object, the uid is no precondition but an immutable field.
+      if (operation !== 'patch' || part.type !== target.kind)
+        checkPreconditions({ uid: sent.metadata.uid }, stored, target);
       // An apply works on the newest version, unless it names a resourceVersion.
       if (!isApply(request) || sent.metadata.resourceVersion !== undefined) checkVersion(sent, stored, target, part);
-      else checkPreconditions({ uid: sent.metadata.uid }, stored, target);
       const nowMs = dependencies.clock.wallMs();
       const whole = part.merged(sent, stored, timestamp(nowMs));
       // Kubernetes records the managers of a patch before it drops repeated owners.
@@ -159,19 +161,26 @@ function replacement(
         ? stored.metadata.managedFields
         : managedFieldsAfter(request, { stored, sent, object, nowMs });
       const metadata = { ...keptMetadata(object.metadata, stored.metadata), managedFields };
-      return prepared({ ...object, metadata }, stored);
+      return prepared({ ...object, metadata }, comparable(stored, object));
     },
     settle(stored, proposed) {
       if (!stored) {
         if (created) return created.settle(undefined, proposed);
         throw absent();
       }
-      const object = prepared(defaulted(withDistinctOwners(proposed, request)), stored);
-      check(target, stored, problems(object, stored));
+      const old = comparable(stored, proposed);
+      const object = prepared(defaulted(withDistinctOwners(proposed, request)), old);
+      check(target, stored, problems(object, old));
       if (part.rules === 'object') for (const warning of resource.warnings(object, stored)) request.warn(warning);
       return { type: isOver(object) ? 'delete' : 'put', object };
     },
   };
+
+  /** Another spelling of a quantity neither raises the generation nor changes an immutable field. */
+  function comparable(stored: KubeObject, object: KubeObject): KubeObject {
+    if (part.rules !== 'object' || !storage?.codec.isCompiled) return stored;
+    return respelled(storage.model, stored, { ...object, metadata: undefined, status: undefined });
+  }
 
   function defaulted(object: KubeObject): KubeObject {
     if (part.rules === 'status') return resource.statusDefaults(object);

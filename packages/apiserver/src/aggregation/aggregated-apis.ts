@@ -10,6 +10,7 @@ import {
   availabilityOf,
   deepEqual,
   endpointSlices,
+  isConflict,
   isReason,
   localAvailability,
   services,
@@ -205,7 +206,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
       if (known?.status === 'True' && status !== 'True') outages.with(api.metadata.name, reason ?? '').add();
     } catch (error) {
       // The APIService was deleted or replaced meanwhile.
-      if (!isReason(error, 'NotFound') && !isReason(error, 'Conflict')) throw error;
+      if (!isReason(error, 'NotFound') && !isConflict(error)) throw error;
     }
   };
 

@@ -9,6 +9,7 @@ import {
   apiServiceName,
   apiServices,
   deepEqual,
+  isConflict,
   isReason,
   localAvailability,
   nodeMetrics,
@@ -127,6 +128,6 @@ async function putRight(
       await registry.delete(target, { preconditions: { uid } }, context);
     }
   } catch (error) {
-    if (!isReason(error, 'NotFound') && !isReason(error, 'Conflict')) throw error;
+    if (!isReason(error, 'NotFound') && !isConflict(error)) throw error;
   }
 }

@@ -15,6 +15,7 @@ import {
   invalidObject,
   parseLabelSelector,
   timestamp,
+  withCreator,
 } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Attributes } from '../request/attributes.ts';
@@ -55,14 +56,16 @@ function asReceived(review: KubeObject, { kind, namespace }: Target): KubeObject
  * @param restOf the rest of the response. Default: what was sent.
  */
 function answering<T extends KubeObject>(
+  clock: Clock,
   statusOf: (review: T, context: RequestContext, target: Target) => unknown,
   restOf = (review: KubeObject): KubeObject => review,
 ): SubresourceHandler {
   return {
-    async create(target, body, context) {
+    async create(target, body, context, fieldManager) {
       const { object, strictProblems } = decodeBody<KubeObject>(target.kind, body, context.fieldValidation);
       for (const problem of strictProblems) context.warn(problem);
-      const review = asReceived(object, target);
+      const creator = { name: fieldManager, time: timestamp(clock.wallMs()) };
+      const review = withCreator(target.kind, asReceived(object, target), creator);
       const answered = { ...restOf(review), status: await statusOf(review as T, context, target) };
       return answered;
     },
@@ -182,17 +185,18 @@ export function reviewHandlers({ authenticator, authorizer, clock }: ReviewOptio
 
   return {
     'selfsubjectreviews.authentication.k8s.io/': answering(
+      clock,
       (_review, { user }) => ({ userInfo: userInfo(user) }),
       (review) => ({ ...review, metadata: { name: '', creationTimestamp: timestamp(clock.wallMs()) } }),
     ),
-    'tokenreviews.authentication.k8s.io/': answering(tokenStatus),
-    'selfsubjectaccessreviews.authorization.k8s.io/': answering(ownAccess),
-    'selfsubjectrulesreviews.authorization.k8s.io/': answering(rules, (review) => ({
+    'tokenreviews.authentication.k8s.io/': answering(clock, tokenStatus),
+    'selfsubjectaccessreviews.authorization.k8s.io/': answering(clock, ownAccess),
+    'selfsubjectrulesreviews.authorization.k8s.io/': answering(clock, rules, (review) => ({
       ...review,
       metadata: { name: '' },
       spec: {},
     })),
-    'subjectaccessreviews.authorization.k8s.io/': answering(accessOf),
-    'localsubjectaccessreviews.authorization.k8s.io/': answering(accessOf),
+    'subjectaccessreviews.authorization.k8s.io/': answering(clock, accessOf),
+    'localsubjectaccessreviews.authorization.k8s.io/': answering(clock, accessOf),
   };
 }

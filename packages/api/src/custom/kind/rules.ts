@@ -5,7 +5,7 @@ import type { CustomResourceDefinitionVersion, CustomResourceSubresourceScale, K
 import { deepEqual, freshMetadata, metadataFromOld, withMetadata, withOldMetadata } from '../../object-rules.ts';
 import type { Strategy } from '../../resource.ts';
 import { validateMetadata, validateMetadataUpdate } from '../../validation/metadata.ts';
-import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 import { wholeValue } from '../json.ts';
 import { type JsonSchema, fieldSchema } from '../schema/json-schema.ts';
 import { valueErrors } from '../value/check-value.ts';
@@ -86,6 +86,7 @@ export function customRules({
   readonly checkRules: RuleCheck | undefined;
 }): CustomRules {
   const metadataRules = { namespaced, nameRule: dnsSubdomainProblems, takesPlainFinalizers: true };
+  const updateRules = { ...metadataRules, nameRule: pathSegmentProblems };
 
   const withRules = (
     errors: readonly FieldError[],
@@ -116,7 +117,7 @@ export function customRules({
     },
     validateUpdate(object, old) {
       const errors = [
-        ...validateMetadataUpdate(object.metadata, old.metadata, metadataRules),
+        ...validateMetadataUpdate(object.metadata, old.metadata, updateRules),
         ...valueErrors(object, schema, { before: old }),
         ...desiredCountErrors(object, scale),
         ...reportedCountErrors(object, scale),
@@ -130,7 +131,7 @@ export function customRules({
       const { status: value } = object as WithStatus;
       const before = (old as WithStatus).status;
       const errors = [
-        ...validateMetadataUpdate(object.metadata, old.metadata, metadataRules),
+        ...validateMetadataUpdate(object.metadata, old.metadata, updateRules),
         ...(status && value !== undefined ? valueErrors(value, status, { path: 'status', before }) : []),
         ...reportedCountErrors(object, scale),
         ...newListErrors(object, old),

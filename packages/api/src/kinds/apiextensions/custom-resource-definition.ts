@@ -72,6 +72,7 @@ export const customResourceDefinitions = defineKind<Definition>({
   codec: definitionCodec,
   storagePrefix: '/registry/apiextensions.k8s.io/customresourcedefinitions/',
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   takesPlainFinalizers: true,
   columns: [nameColumn, createdColumn],
   defaults: withDefaults,

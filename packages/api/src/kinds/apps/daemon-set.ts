@@ -8,7 +8,9 @@ import { changed, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
+import { type Codec, compiledCodec } from '../../schema/codec.ts';
 import { modelOf } from '../../schema/model-of.ts';
+import { undecodable } from '../../schema/scalar.ts';
 import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -27,6 +29,20 @@ function templateGenerationOf({ metadata }: DaemonSet): number {
   const given = Number(metadata.annotations?.[templateGeneration]);
   return Number.isSafeInteger(given) && given > 0 ? given : 1;
 }
+
+const model = modelOf('apps/v1', 'DaemonSet');
+const plainCodec = compiledCodec(model);
+
+/** Kubernetes reads the annotation as a number while it decodes. */
+const codec: Codec<DaemonSet> = {
+  ...plainCodec,
+  decode(value) {
+    const decoded = plainCodec.decode(value);
+    const given = decoded.object.metadata.annotations?.[templateGeneration] ?? '0';
+    if (/^[+-]?\d+$/u.test(given)) return decoded;
+    throw undecodable(`strconv.ParseInt: parsing ${JSON.stringify(given)}: invalid syntax`);
+  },
+};
 
 function countTemplates(object: DaemonSet, old: DaemonSet): DaemonSet {
   const before = templateGenerationOf(old);
@@ -95,8 +111,10 @@ export const daemonSets = defineKind<DaemonSet>({
   shortNames: ['ds'],
   categories: ['all'],
   namespaced: true,
-  model: modelOf('apps/v1', 'DaemonSet'),
+  model,
+  codec,
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
     integer(
@@ -123,14 +141,16 @@ export const daemonSets = defineKind<DaemonSet>({
     ...templateColumns<DaemonSet>(),
   ],
   defaults: (object) => ({
-    // Kubernetes adds the annotation before it records the managers, so the writer owns it. The strategy sets its value.
-    ...(object.metadata.annotations?.[templateGeneration] === undefined ? withTemplateGeneration(object, 0) : object),
+    ...object,
     spec: {
       ...withDefaults({ revisionHistoryLimit: 10 }, object.spec),
       updateStrategy: defaultStrategy(object.spec.updateStrategy ?? {}),
       template: defaultPodTemplate(object.spec.template),
     },
   }),
+  // Kubernetes adds the annotation before it records the managers, so the writer owns it. The strategy sets its value.
+  statusDefaults: (object) =>
+    object.metadata.annotations?.[templateGeneration] === undefined ? withTemplateGeneration(object, 0) : object,
   validate: validateDaemonSet,
   validateUpdate: (object, old) => [
     ...validateDaemonSet(object),

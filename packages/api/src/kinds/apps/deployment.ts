@@ -83,6 +83,7 @@ export const deployments = defineKind<Deployment>({
   namespaced: true,
   model: modelOf('apps/v1', 'Deployment'),
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   subresources: [scaleSubresource],
   columns: [
     nameColumn,

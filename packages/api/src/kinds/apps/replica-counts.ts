@@ -25,10 +25,12 @@ const parts = [
 /** Each kind has some of them. */
 type Counts = { readonly [Name in (typeof counts)[number]]?: number | undefined };
 
-/** The count of name collisions must not go down, because later names depend on it. */
+/** The count of name collisions must not go down or be dropped, because later names depend on it. */
 export function collisionErrors(status: Counts, old: Counts): readonly FieldError[] {
-  const { collisionCount: now = 0 } = status;
-  return now < (old.collisionCount ?? 0) ? [invalid('status.collisionCount', now, 'cannot be decremented')] : [];
+  const [{ collisionCount: now }, { collisionCount: before }] = [status, old];
+  return before !== undefined && (now ?? -1) < before
+    ? [invalid('status.collisionCount', now ?? 0, 'cannot be decremented')]
+    : [];
 }
 
 export function replicaCountErrors(status: Counts = {}, old: Counts = {}): readonly FieldError[] {

@@ -33,6 +33,7 @@ export const replicaSets = defineKind<ReplicaSet>({
   namespaced: true,
   model: modelOf('apps/v1', 'ReplicaSet'),
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   subresources: [scaleSubresource],
   fieldSelectors: { 'status.replicas': ({ status }) => String(status?.replicas ?? 0) },
   columns: [

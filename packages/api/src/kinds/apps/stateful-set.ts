@@ -150,6 +150,7 @@ export const statefulSets = defineKind<StatefulSet>({
   namespaced: true,
   model: modelOf('apps/v1', 'StatefulSet'),
   nameRule: dnsLabelProblems,
+  checksNameOnCreateOnly: true,
   subresources: [scaleSubresource],
   columns: [
     nameColumn,

@@ -77,6 +77,7 @@ export const horizontalPodAutoscalers = defineKind<Autoscaler>({
     },
   ],
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
     text(

@@ -90,6 +90,8 @@ export const cronJobs = defineKind<CronJob>({
   namespaced: true,
   model: modelOf('batch/v1', 'CronJob'),
   nameRule: dnsSubdomainProblems,
+  statusMetadata: { takesPlainFinalizers: true },
+  checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
     text({ name: 'Schedule', description: 'When it runs.' }, ({ spec }) => spec.schedule),

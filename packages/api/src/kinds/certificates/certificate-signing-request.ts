@@ -3,6 +3,7 @@ import { ageColumn, nameColumn, none, text } from '../../columns.ts';
 import { metadataFromOld } from '../../object-rules.ts';
 import type { Part, PartRules } from '../../resource.ts';
 import { validateMetadataUpdate } from '../../validation/metadata.ts';
+import { pathSegmentProblems } from '../../validation/names.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { humanDuration } from '../../units/duration.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
@@ -13,7 +14,7 @@ import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.t
 import { conditionOf, datedConditions, signedStatus, statusErrors } from './request-status.ts';
 import { requestProblem } from './signing-request.ts';
 
-const metadataRules = { namespaced: false, nameRule: () => [], takesPlainFinalizers: false };
+const metadataRules = { namespaced: false, nameRule: pathSegmentProblems, takesPlainFinalizers: false };
 
 const approvalRules: PartRules = {
   keeps: [['spec'], ['status', 'certificate']],
@@ -121,7 +122,7 @@ export const certificateSigningRequests = defineKind<CertificateSigningRequest>(
   shortNames: ['csr'],
   namespaced: false,
   model,
-  nameRule: () => [],
+  nameRule: pathSegmentProblems,
   subresources: [
     { name: 'approval', responseKind: identity, verbs: ['get', 'patch', 'update'], model, part: approvalPart },
   ],

@@ -25,6 +25,7 @@ export const leases = defineKind<Lease>({
   namespaced: true,
   model: modelOf('coordination/v1', 'Lease'),
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   takesPlainFinalizers: true,
   columns: [
     nameColumn,

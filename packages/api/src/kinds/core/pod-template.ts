@@ -17,6 +17,7 @@ export const podTemplates = defineKind<PodTemplate>({
   namespaced: true,
   model: modelOf('core/v1', 'PodTemplate'),
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
     text({ name: 'Containers', description: 'Names of its containers.' }, ({ template }) =>

@@ -85,7 +85,8 @@ function resizeErrors(pod: Pod, old: Pod): readonly FieldError[] {
   const { spec } = pod;
   if (isMirrorPod(old)) return [forbidden('[]', 'static pods cannot be resized')];
   if (old.spec.os?.name === 'windows') return [forbidden('[]', 'windows pods cannot be resized')];
-  if (old.spec.resources) return [forbidden('[]', 'pods with pod-level resources cannot be resized')];
+  if (old.spec.resources)
+    return [...podPartErrors(pod, old), forbidden('[]', 'pods with pod-level resources cannot be resized')];
   const qosClass = old.status?.qosClass ?? qosClassOf(old.spec);
   // A kubelet that can resize reports the resources of each running container.
   const running = old.status?.containerStatuses?.find(({ state }) => state?.running);

@@ -151,6 +151,7 @@ export const resourceQuotas = defineKind<ResourceQuota>({
   namespaced: true,
   model: modelOf('core/v1', 'ResourceQuota'),
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
     text({ name: 'Request', description: 'Used, of what may be requested.' }, (quota) =>

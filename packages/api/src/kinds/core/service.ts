@@ -91,6 +91,7 @@ export const services = defineKind<Service>({
   model: modelOf('core/v1', 'Service'),
   storagePrefix: '/registry/services/specs/',
   nameRule: dnsLabelProblems,
+  checksNameOnCreateOnly: true,
   fieldSelectors: {
     'spec.clusterIP': ({ spec }) => spec.clusterIP ?? '',
     'spec.type': ({ spec }) => spec.type ?? '',

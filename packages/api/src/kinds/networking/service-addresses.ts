@@ -90,6 +90,7 @@ export const serviceCidrs = defineKind<ServiceCIDR>({
   plural: 'servicecidrs',
   model: modelOf('networking/v1', 'ServiceCIDR'),
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
     text({ name: 'CIDRs', description: 'The ranges.' }, ({ spec }) => (spec.cidrs ?? []).join(',')),

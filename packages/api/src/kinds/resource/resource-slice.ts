@@ -200,6 +200,7 @@ export const resourceSlices = defineKind<v1.ResourceSlice>({
   ...devicesShared,
   kind: 'ResourceSlice',
   plural: 'resourceslices',
+  checksNameOnCreateOnly: true,
   namespaced: false,
   model: modelOf('resource/v1', 'ResourceSlice'),
   fieldSelectors: {

@@ -53,6 +53,7 @@ export const priorityClasses = defineKind<PriorityClass>({
   namespaced: false,
   model: modelOf('scheduling/v1', 'PriorityClass'),
   nameRule: dnsSubdomainProblems,
+  checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
     integer({ name: 'Value', description: 'More is more urgent.' }, ({ value }) => value),

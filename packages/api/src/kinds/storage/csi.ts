@@ -58,6 +58,7 @@ export const csiDrivers = defineKind<CSIDriver>({
   ...shared,
   kind: 'CSIDriver',
   plural: 'csidrivers',
+  checksNameOnCreateOnly: true,
   namespaced: false,
   model: modelOf('storage/v1', 'CSIDriver'),
   columns: [
@@ -218,6 +219,7 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
   ...shared,
   kind: 'VolumeAttachment',
   plural: 'volumeattachments',
+  statusMetadata: { nameRule: dnsSubdomainProblems },
   namespaced: false,
   model: modelOf('storage/v1', 'VolumeAttachment'),
   columns: [
