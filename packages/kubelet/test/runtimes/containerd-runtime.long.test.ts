@@ -17,6 +17,9 @@ import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { openInheritableFiles } from '@flotilla/runtime/test/support/leaked-descriptors';
 
+const withoutSystemd = { skip: withContainerd.skip || (hasSystemd() && 'systemd is running') };
+const withSystemd = { skip: withContainerd.skip || (!hasSystemd() && 'systemd is not running') };
+
 /** One for all tests: each removes its pods. */
 let containerd: Containerd;
 let opened = 0;
@@ -62,9 +65,6 @@ t.test('the pause image is exempt from garbage collection', withContainerd, asyn
   const pause = (await node.images?.listImages({}))?.images.find(({ repo_tags: tags }) => tags.includes(testImage));
   test.equal(pause?.pinned, true);
 });
-
-const withoutSystemd = { skip: withContainerd.skip || (hasSystemd() && 'systemd is running') };
-const withSystemd = { skip: withContainerd.skip || (!hasSystemd() && 'systemd is not running') };
 
 t.test('the systemd cgroup driver is refused without systemd', withoutSystemd, async (test) => {
   const other = await startContainerd({ systemdCgroup: true });
