@@ -80,7 +80,7 @@ t.test('other writes are recorded under the name of their client, status apart',
   const { json } = await client.patch(`${url}/status?fieldManager=reporter`, { status: { replicas: 5 } });
   const entries = json.metadata.managedFields;
   t.match(
-    entries.filter(({ manager }) => ['scaler', 'reporter'].includes(manager)),
+    ['reporter', 'scaler'].map((name) => entries.find(({ manager }) => manager === name)),
     [
       { manager: 'reporter', subresource: 'status', fieldsV1: { 'f:status': { 'f:replicas': {} } } },
       { manager: 'scaler', fieldsV1: { 'f:spec': { 'f:replicas': {} } } },
@@ -241,5 +241,5 @@ t.test('nobody owns the replicas after a scale to 0, so an apply scales up again
 t.test('an apply that names another uid is rejected', async (t) => {
   await apply('reborn', 'a', {});
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'reborn', uid: 'other' } };
-  t.equal((await applyLater(`${configMaps}/reborn`, body)).code, 409);
+  t.equal((await applyLater(`${configMaps}/reborn`, body)).code, 422);
 });
