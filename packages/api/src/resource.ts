@@ -74,7 +74,9 @@ export interface Strategy<T extends KubeObject = KubeObject> {
   readonly allowCreateOnUpdate: boolean;
   /** Paths beside `spec` that a write to the status leaves unchanged. The writer does not become their owner. */
   readonly statusKeeps?: readonly (readonly string[])[];
-  /** The same for a write to the object, beside `status`. */
+  /** Whether a write to the status takes over the fields of `spec` that it tries to change. */
+  readonly statusOwnsSpec?: boolean;
+  /** As `statusKeeps` for a write to the object, beside `status`. */
   readonly updateKeeps?: readonly (readonly string[])[];
   /** Objects expire this long after their last write. */
   readonly ttlSeconds: number | undefined;
@@ -118,7 +120,7 @@ export interface Resource<T extends KubeObject = KubeObject> {
   /** All kinds in which it is served, the storage version first. */
   readonly versions: readonly Kind[];
   defaults(object: T): T;
-  /** The part of `defaults` that concerns the status. A write to the status subresource gets these alone. */
+  /** The part of `defaults` that concerns status and metadata. A write to the status subresource gets these alone. */
   statusDefaults(object: T): T;
   /** Validates a new object, including its metadata. */
   validate(object: T): readonly FieldError[];

@@ -112,7 +112,37 @@ const memory = (amount: string) => ({
   spec: { containers: [{ name: 'c', image: 'i', resources: { requests: { memory: amount } } }] },
 });
 
+const claim = (metadata: object) => ({
+  metadata,
+  spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1' } } },
+});
+
 const rows: readonly Row[] = [
+  [
+    'a status write does not take the name label of a namespace from its owner',
+    objectOf('v1 Namespace', {}),
+    statusPatch({ metadata: { labels: null } }),
+    ['metadata.managedFields.0.manager', 'create'],
+  ],
+  [
+    'the template of an ephemeral claim has no list, not even an empty one',
+    objectOf('v1 PodTemplate', { template }),
+    {
+      verb: 'merge',
+      body: {
+        template: { spec: { volumes: [{ name: 'v', ephemeral: { volumeClaimTemplate: claim({ finalizers: [] }) } }] } },
+      },
+    },
+    /finalizers: Forbidden/u,
+  ],
+  [
+    'an empty list of managers does not change the claims of a StatefulSet',
+    objectOf('apps/v1 StatefulSet', {
+      spec: { selector: { matchLabels: labels }, template, volumeClaimTemplates: [claim({ name: 'v' })] },
+    }),
+    { verb: 'merge', body: { spec: { volumeClaimTemplates: [claim({ name: 'v', managedFields: [] })] } } },
+    ['metadata.generation', 1],
+  ],
   ['a uid in a patch is immutable', pod, metadataPatch({ uid: 'other' }), /metadata.uid: .* field is immutable/u],
   ['some kinds check a new generateName', pod, metadataPatch({ generateName: '!' }), /generateName: Invalid/u],
   ['and others do not', daemonSet, metadataPatch({ generateName: '!' }), ['metadata.generateName', '!']],

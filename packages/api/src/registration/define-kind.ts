@@ -70,7 +70,7 @@ export interface KindDefinition<T extends KubeObject> {
   readonly columns?: readonly Column<T>[];
   readonly otherVersions?: readonly VersionDefinition<KubeObject, T>[];
   defaults?(object: T): T;
-  /** The defaults of the status, which every write gets. */
+  /** The defaults of status and metadata, which every write gets. */
   statusDefaults?(object: T): T;
   /** Validates everything but metadata. */
   validate?(object: T): readonly FieldError[];

@@ -9,6 +9,7 @@ import type { Field, Model, PublishedSchema, ScalarType, Schema } from './schema
 
 type Fields = Readonly<Record<string, Field>>;
 
+const claimTemplates = new Set(['PersistentVolumeClaimTemplate', 'ResourceClaimTemplateSpec']);
 const models = new Map<string, Model>();
 
 /** The model of a struct in `facts/`, e.g. `modelOf('apps/v1', 'Deployment')`. Memoized. */
@@ -25,7 +26,9 @@ function structModel(struct: StructName): Model {
   if (known) return known;
   const made = lazyModel(publishedName(struct), () => {
     const { atomic, fields } = structFacts(struct);
-    return { atomic, fields: modelFields(fields) };
+    const all = modelFields(fields);
+    const metadata = claimTemplates.has(struct.name) && all['metadata'];
+    return { atomic, fields: metadata ? { ...all, metadata: { ...metadata, schema: claimTemplateMeta } } : all };
   });
   models.set(key, made);
   return made;
@@ -96,4 +99,12 @@ const namedMeta = lazyModel(objectMeta.name, () => {
     ...(name && { name: { ...name, filled: true } }),
   };
   return { atomic: false, fields };
+});
+
+/** The template of a claim may have labels and annotations only: even an empty list is rejected. */
+const claimTemplateMeta = lazyModel(objectMeta.name, () => {
+  const fields = Object.entries(objectMeta.fields).map(
+    ([name, field]) => [name, { ...field, keepsEmpty: field.schema.type === 'list' }] as const,
+  );
+  return { atomic: false, fields: Object.fromEntries(fields) };
 });

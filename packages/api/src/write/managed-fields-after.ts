@@ -28,6 +28,7 @@ export function resetFieldsOf({ target, subresource }: WriteRequest): readonly (
   const hasStatus = subresources.some(({ name }) => name === 'status');
   if (!hasStatus) return [];
   if (subresource !== 'status') return [['status'], ...(strategy.updateKeeps ?? [])];
+  if (strategy.statusOwnsSpec) return [];
   return [['spec'], ...(target.kind.conversion ? [['metadata']] : (strategy.statusKeeps ?? []))];
 }
 

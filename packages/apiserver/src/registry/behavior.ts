@@ -19,6 +19,8 @@ export interface Plan {
 export interface Behavior {
   /** @param old absent for a creation. @throws ApiError when nothing can be allocated. */
   plan(object: KubeObject, old: KubeObject | undefined, signal: AbortSignal): Promise<Plan>;
+  /** Called for an invalid update. @throws ApiError if it also fails a check that Kubernetes makes before validation. */
+  checkFirst?(object: KubeObject, old: KubeObject): void;
   /** Returns further operations for the transaction that removes the object. */
   release(object: KubeObject): readonly Operation[];
   /** The lease to which a written object is attached; 0n: none. */

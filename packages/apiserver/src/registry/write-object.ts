@@ -4,6 +4,7 @@ import {
   type KubeObject,
   type ObjectWrite,
   type Resource,
+  type Settled,
   type Target,
   generateNameConflict,
   isReason,
@@ -116,12 +117,20 @@ async function admitted(
   const guards: Guard[] = [];
   const created = { ...target, name: wanted.metadata.name };
   if (!stored) for (const life of lives) guards.push(await life.guard(created, signal));
+  const behavior = behaviorOf(target.kind.resource);
+  const settled = (proposed: KubeObject): Settled => {
+    try {
+      return rules.settle(stored, proposed);
+    } catch (error) {
+      if (stored && subresource === '' && isReason(error, 'Invalid')) behavior.checkFirst?.(proposed, stored);
+      throw error;
+    }
+  };
   return clusterReaders.decide(signal, async (cluster) => {
     const proposed = await admission.mutate(attributesOf(wanted), cluster);
-    const { type, object } = rules.settle(stored, proposed);
+    const { type, object } = settled(proposed);
     const attributes = attributesOf(object);
     await admission.validate(attributes, cluster);
-    const behavior = behaviorOf(target.kind.resource);
     if (type === 'delete') {
       const change = { type, object, operations: behavior.release(object) };
       return withReservations(change, await admission.reserve(attributes, undefined, cluster));

@@ -25,8 +25,10 @@ import { workloadWarnings } from '../../pod/warnings.ts';
 
 function defaultClaim(claim: PersistentVolumeClaim): PersistentVolumeClaim {
   const spec = withDefaults({ volumeMode: 'Filesystem' }, claim.spec);
+  const { managedFields, ...metadata } = claim.metadata;
   return {
     ...claim,
+    metadata: managedFields?.length ? claim.metadata : metadata,
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',
     spec,

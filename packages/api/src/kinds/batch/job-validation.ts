@@ -159,8 +159,8 @@ function waitingWork({ containers, initContainers, affinity = {}, ...spec }: Pod
 
 function templateErrors({ spec: { template } }: Job, old: Job): readonly FieldError[] {
   const { suspend, template: before } = old.spec;
-  const hasNotRun = (old.status?.startTime ?? '') === '' || holds(old, 'Suspended');
-  const isWaiting = suspend === true && hasNotRun && (old.status?.active ?? 0) === 0;
+  const hasStopped = holds(old, 'Suspended') && !old.status?.active;
+  const isWaiting = suspend === true && (!old.status?.startTime || hasStopped);
   if (!isWaiting) return immutable('spec.template', template, before);
   return deepEqual(waitingWork(template.spec), waitingWork(before.spec))
     ? []

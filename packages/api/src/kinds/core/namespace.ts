@@ -71,8 +71,10 @@ export const namespaces = defineKind<Namespace>({
     ),
     ageColumn,
   ],
-  defaults: withNameLabel,
-  statusDefaults: (object) => ({ ...object, status: { ...object.status, phase: object.status?.phase ?? 'Active' } }),
+  statusDefaults: (object) => ({
+    ...withNameLabel(object),
+    status: { ...object.status, phase: object.status?.phase ?? 'Active' },
+  }),
   validate: ({ spec }) => (spec.finalizers ?? []).flatMap((name) => finalizerErrors('spec.finalizers', name)),
   validateUpdate: () => [],
   validateStatusUpdate: validateStatus,

@@ -86,7 +86,7 @@ function validateFamilies(spec: ServiceSpec): readonly FieldError[] {
   ];
 }
 
-function validateAddresses(spec: ServiceSpec): readonly FieldError[] {
+export function validateClusterIps(spec: ServiceSpec): readonly FieldError[] {
   const { clusterIP = '', clusterIPs = [], ipFamilies = [] } = spec;
   const field = 'spec.clusterIPs';
   const mismatch =
@@ -198,7 +198,7 @@ export function validateService(service: Service): readonly FieldError[] {
     ...(isHeadless(spec) && hasNodePorts(spec)
       ? [invalid('spec.clusterIPs[0]', 'None', `may not be set to 'None' for ${type} services`)]
       : []),
-    ...(hasName ? [] : validateAddresses(spec)),
+    ...(hasName ? [] : validateClusterIps(spec)),
     ...each(externalIPs, 'spec.externalIPs', (ip, at) => {
       const malformed = ipErrors(at, ip);
       return malformed.length > 0 ? malformed : endpointIpErrors(at, ip);
@@ -214,7 +214,7 @@ export function validateService(service: Service): readonly FieldError[] {
 export function validateServiceUpdate(object: Service, { spec: old }: Service): readonly FieldError[] {
   const { spec } = object;
   // Kubernetes checks these first, and alone: a client must not take a malformed address for a reason to replace the Service.
-  const malformed = spec.type === 'ExternalName' ? [] : validateAddresses(spec);
+  const malformed = spec.type === 'ExternalName' ? [] : validateClusterIps(spec);
   if (malformed.length > 0) return malformed;
   const keepsAddress = spec.type !== 'ExternalName' && old.type !== 'ExternalName' && Boolean(old.clusterIP);
   const { clusterIPs = [], ipFamilies = [], loadBalancerClass } = spec;

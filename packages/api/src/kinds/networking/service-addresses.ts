@@ -98,5 +98,5 @@ export const serviceCidrs = defineKind<ServiceCIDR>({
   ],
   validate: rangesErrors,
   validateUpdate: rangeChangeErrors,
-  strategy: { prepareForStatusUpdate: withResetMetadata },
+  strategy: { statusOwnsSpec: true, prepareForStatusUpdate: withResetMetadata },
 });

@@ -8,6 +8,7 @@ import type { Registry } from '../registry.ts';
 import type { WriteContext } from '../request.ts';
 import type { AddressRange } from './address-range.ts';
 import { serviceAddresses } from './addresses.ts';
+import { checkFamilies } from './families.ts';
 import { ensureOwnRange, keepRanges } from './keep-ranges.ts';
 import { portRange, serviceNodePorts } from './node-ports.ts';
 import { moveServicesIntoRanges, nodePortsPrefix } from './repair.ts';
@@ -37,14 +38,18 @@ export interface ServiceAllocator {
 export function serviceAllocator(options: ServiceAllocatorOptions): ServiceAllocator {
   const { client, ownRanges, nodePortRange, randomness } = options;
   const ports = reservations({ client, prefix: nodePortsPrefix, randomness });
+  const configured = ownRanges.map(({ family }) => family);
   let settle = (): void => undefined;
   const prepared = new Promise<void>((resolve) => (settle = resolve));
   if (ownRanges.length === 0) settle();
   return {
-    behavior: serviceBehavior([
-      serviceAddresses({ ...options, prepared }),
-      serviceNodePorts(portRange(nodePortRange), ports),
-    ]),
+    behavior: {
+      ...serviceBehavior([
+        serviceAddresses({ ...options, prepared }),
+        serviceNodePorts(portRange(nodePortRange), ports),
+      ]),
+      checkFirst: (object, old) => checkFamilies(object as Service, { old: old as Service, configured }),
+    },
     async prepare(registry, context) {
       if (ownRanges.length === 0) return;
       await ensureOwnRange({ ...options, registry, context }, ownRanges);

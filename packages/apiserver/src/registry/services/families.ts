@@ -11,6 +11,7 @@ import {
   invalidField,
   invalidObject,
   services,
+  validateClusterIps,
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf } from '@flotilla/base';
 
@@ -44,6 +45,14 @@ export function withFamilies(service: Service, { old, configured }: FamiliesInpu
   const hasSecond = given.length === 2 || (!isSingle && (isFree || configured.includes(second)));
   const families = hasSecond ? [first, second] : [first];
   return { ...service, spec: { ...spec, clusterIPs, ipFamilies: families, ipFamilyPolicy } };
+}
+
+/** @throws ApiError Invalid, for addresses and families alone. */
+export function checkFamilies(service: Service, input: FamiliesInput): void {
+  if (service.spec.type === 'ExternalName') return;
+  const malformed = validateClusterIps(service.spec);
+  if (malformed.length > 0) throw invalidObject(services, service.metadata.name, malformed);
+  if (input.configured.length > 0) withFamilies(service, input);
 }
 
 /** A service that accepts whatever families are available keeps its own when the cluster's families change. */
