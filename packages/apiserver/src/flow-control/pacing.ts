@@ -19,7 +19,7 @@ const requestSharePerTurn = 1 / 64;
 const acceptPeriodMs = 100;
 
 const requests: (() => void)[] = [];
-/** By size of the ClientHello, in the order of their turns. No stack is empty. */
+/** A stack for each size of ClientHello, in the order of their turns. None is empty. */
 const handshakes = new Map<number, (() => void)[]>();
 let isScheduled = false;
 let hasAccepted = false;

@@ -33,7 +33,7 @@ export interface ManagedCluster extends KubeObject {
   };
 }
 
-/** What an agent says about its cluster. */
+/** An agent's report on its cluster. */
 export interface ClusterReport {
   readonly heartbeatFrequencySeconds?: number;
   readonly k8sVersion?: string | undefined;
