@@ -108,6 +108,10 @@ function mayLinger(object: KubeObject, all: readonly KubeObject[]): boolean {
 
 /** Returns an object for which work remains, if there is one. */
 export function restless(all: readonly KubeObject[]): KubeObject | undefined {
+  const isDeleted = (kind: string): boolean =>
+    all.some((one) => one.kind === kind && one.metadata.deletionTimestamp !== undefined);
+  // A pod that stays keeps the workloads of a deleted namespace, and they can't replace their pods.
+  if (isDeleted('Namespace') && isDeleted('Pod')) return undefined;
   const pods = all.filter(isPod);
   const isBlocked = pods.some((pod) => isTerminating(pod) || (isActive(pod) && !isReady(pod)));
   const uids = new Set(all.map(({ metadata }) => metadata.uid));
