@@ -305,7 +305,11 @@ for (const [title, object, change, outcome] of rows) {
 }
 
 t.test('a patch for a replaced object counts as a conflict', async (t) => {
-  t.ok(isConflict(t.throws(() => write(kindOf(pod), created(pod), statusPatch({ metadata: { uid: 'other' } })))));
+  t.ok(
+    isConflict(
+      t.throws(() => write(kindOf(pod), created(pod), statusPatch({ metadata: { uid: 'other' } })), /immutable/u),
+    ),
+  );
 });
 
 t.test('a collision count of 0 is not dropped', async (t) => {

@@ -8,7 +8,7 @@ import type { CustomResourceDefinition } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { undecodable } from '../../schema/scalar.ts';
-import { type JsonSchema, everySchema } from './json-schema.ts';
+import type { JsonSchema } from './json-schema.ts';
 
 const schemaModel = modelOf('apiextensions/v1', 'JSONSchemaProps');
 const plainCodec = compiledCodec(modelOf('apiextensions/v1', 'CustomResourceDefinition'));
@@ -82,10 +82,4 @@ export function schemaOfVersion({
   schema,
 }: CustomResourceDefinition['spec']['versions'][number]): JsonSchema | undefined {
   return schema?.openAPIV3Schema as JsonSchema | undefined;
-}
-
-/** True if decoding has dropped an `items` that is no schema. Kubernetes drops it too, but counts it as a change. */
-export function hasDroppedItems({ spec }: CustomResourceDefinition): boolean {
-  const schemas = spec.versions.flatMap((version) => [...everySchema(schemaOfVersion(version) ?? {})]);
-  return schemas.some((schema) => 'items' in schema && schema.items === undefined);
 }

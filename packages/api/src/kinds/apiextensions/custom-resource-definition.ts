@@ -7,10 +7,10 @@ import {
 } from '../../custom/definition/definition-errors.ts';
 import { markedForDeletion } from '../../custom/definition/deletion.ts';
 import { definitionWarnings } from '../../custom/definition/warnings.ts';
-import { definitionCodec, hasDroppedItems } from '../../custom/schema/decode-schema.ts';
+import { definitionCodec } from '../../custom/schema/decode-schema.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
-import { deepEqual } from '../../object-rules.ts';
+import { changed } from '../../object-rules.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
@@ -82,7 +82,7 @@ export const customResourceDefinitions = defineKind<Definition>({
   validateUpdate: definitionUpdateErrors,
   validateStatusUpdate: acceptedNameErrors,
   warnings: definitionWarnings,
-  raisesGeneration: (definition, old) => !deepEqual(definition.spec, old.spec) || hasDroppedItems(definition),
+  raisesGeneration: changed('spec'),
   strategy: {
     allowUnconditionalUpdate: false,
     prepareForCreate: (definition) => withStoredVersion(definition, undefined),

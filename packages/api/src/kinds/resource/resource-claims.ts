@@ -45,6 +45,12 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   },
 });
 
+function extraMetadataErrors({ metadata }: v1.ResourceClaimTemplate['spec']) {
+  return Object.keys(metadata)
+    .filter((name) => name !== 'labels' && name !== 'annotations')
+    .map((name) => forbidden(`spec.metadata.${name}`, 'cannot be set'));
+}
+
 export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
   ...devicesShared,
   kind: 'ResourceClaimTemplate',
@@ -55,12 +61,15 @@ export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
   validate: ({ spec }) => [
     ...validateLabels(spec.metadata.labels, 'spec.metadata.labels'),
     ...validateAnnotations(spec.metadata.annotations, 'spec.metadata.annotations'),
-    ...Object.keys(spec.metadata)
-      .filter((name) => name !== 'labels' && name !== 'annotations')
-      .map((name) => forbidden(`spec.metadata.${name}`, 'cannot be set')),
+    ...extraMetadataErrors(spec),
     ...claimErrors(spec.spec, 'spec.spec'),
   ],
-  validateUpdate: (object, old) => immutable('spec', object.spec, old.spec),
+  validateUpdate({ spec }, old) {
+    // An empty list is forbidden, but no change.
+    const given = Object.entries(spec.metadata).filter(([, value]) => !Array.isArray(value) || value.length > 0);
+    const compared = { ...spec, metadata: Object.fromEntries(given) };
+    return [...immutable('spec', compared, old.spec), ...extraMetadataErrors(spec)];
+  },
   strategy: { deleteAnswer: 'object' },
 });
 
