@@ -33,7 +33,7 @@ export async function failures(scheduler: SimulatedScheduler, signal: AbortSigna
 
 /** A dead node stays in the cluster, so its zone still counts in topology spread constraints. It has room for no pod. */
 function dead(node: Node): Node {
-  const taints = [{ key: 'node.kubernetes.io/unreachable', effect: 'NoExecute' }];
+  const taints = ['NoSchedule', 'NoExecute'].map((effect) => ({ key: 'node.kubernetes.io/unreachable', effect }));
   return { ...node, spec: { ...node.spec, taints }, status: { ...node.status, allocatable: {} } };
 }
 
