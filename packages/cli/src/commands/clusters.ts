@@ -151,7 +151,10 @@ function labelOf(text: string): readonly [string, string] {
 }
 
 const notJoined = () =>
-  new OperatingError('NOT_JOINED', 'this cluster has no parent: `flotilla clusters join` joins one');
+  new OperatingError(
+    'NOT_JOINED',
+    'this cluster has no parent: `flotilla clusters join` joins one. If you meant another cluster, check KUBECONFIG',
+  );
 
 export async function agent({ client, access, signal }: Session): Promise<void> {
   if (!(await addon.readMembership(client))) throw notJoined();

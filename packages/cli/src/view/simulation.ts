@@ -91,7 +91,7 @@ function compactionVerdicts(compaction: Compaction): readonly string[] {
   const listed = (pods: readonly string[], text: string): readonly string[] =>
     pods.length === 0 ? [] : [`Not counted: ${counted(pods.length, 'pod')} ${text}, such as ${pods[0]}.`];
   return [
-    `The work needs ${counted(nodes, 'node')} (${range}), and has ${usableNodes}. Its requests add up to ${sumOfRequests}.`,
+    `The work needs ${counted(nodes, 'node')} (${range}), and has ${usableNodes}. Its requests add up to ${counted(sumOfRequests, 'node')}.`,
     ...listed(unschedulable, 'that no node can hold'),
     ...listed(pending, 'left pending'),
   ];
