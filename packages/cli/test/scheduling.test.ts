@@ -216,7 +216,7 @@ t.test('a changed Deployment replaces its own pods, and its priority class decid
 });
 
 t.test('a manifest without replicas keeps their number, and handwritten nodes get their defaults', async (t) => {
-  const running = ['w', 'x', 'y', 'z'].map(
+  const running = ['p', 'q', 'r', 's'].map(
     (name) => `
 - apiVersion: v1
   kind: Pod
