@@ -17,8 +17,8 @@ import { cpuSecondsBelow } from './proc.ts';
 /** Between the arrival of a change and the next one. The children report meanwhile. */
 const pauseMs = 1000;
 const settleMs = 15_000;
-const restMs = 15_000;
-const restRuns = 3;
+/** One whole period of the children's status reports: a shorter window has all of them or none. */
+const restMs = 180_000;
 const metadata = { namespace: 'default', name: 'web' };
 
 function templateOf(image: string) {
@@ -80,12 +80,9 @@ export const benchmark: Benchmark = {
       say(`changes, in ms: ${changesMs.map(Math.round).join(' ')}`);
 
       await delay(settleMs);
-      const cpuPercents = [];
-      for (let run = 0; run < restRuns; run++) {
-        const before = cpuSecondsBelow(process.pid);
-        await delay(restMs);
-        cpuPercents.push((100_000 * (cpuSecondsBelow(process.pid) - before)) / restMs);
-      }
+      const before = cpuSecondsBelow(process.pid);
+      await delay(restMs);
+      const cpuPercent = (100_000 * (cpuSecondsBelow(process.pid) - before)) / restMs;
       if (!(await areConnected())) throw new Error('a child was lost at rest');
 
       const row = (what: string, samples: readonly number[]) =>
@@ -95,7 +92,7 @@ export const benchmark: Benchmark = {
         row('a change reaches all', changesMs),
         { ...row('a change reaches all, p99', [p99Ms]), goal: { of: 'max', is: 'at most', bound: 1000 } },
         {
-          ...row('CPU of the whole parent at rest', cpuPercents),
+          ...row('CPU of the whole parent at rest', [cpuPercent]),
           unit: '% of a core',
           goal: { of: 'median', is: 'at most', bound: 5 },
         },
