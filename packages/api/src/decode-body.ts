@@ -87,9 +87,14 @@ export function decodeBody<T extends Partial<Pick<KubeObject, 'apiVersion' | 'ki
   text: string,
   fieldValidation: FieldValidation,
 ): Decoded<T> {
-  const { object, strictProblems: unknown } = decodeObject(type, parseBody(text, type));
+  const value = parseBody(text, type);
+  // Most bodies are compact JSON, and this check costs a fraction of the search.
+  const mayRepeatKeys = fieldValidation !== 'Ignore' && JSON.stringify(value) !== text.trimEnd();
+  const { object, strictProblems: unknown } = decodeObject(type, value);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };
-  const duplicates = duplicateKeys(text).map((path) => `duplicate field ${JSON.stringify(path)}`);
+  const duplicates = (mayRepeatKeys ? duplicateKeys(text) : []).map(
+    (path) => `duplicate field ${JSON.stringify(path)}`,
+  );
   const strictProblems = [...duplicates, ...unknown];
   if (fieldValidation === 'Strict' && strictProblems.length > 0)
     throw cannotHandle(type, strictDecodingText(strictProblems));

@@ -39,18 +39,26 @@ export function inGoForm(schema: Schema, value: unknown): unknown {
 /**
  * Returns `value` with each empty struct present or absent as it is in `stored`. Otherwise a Go client that writes back what it has read
  * would raise the generation, roll out a template, or break the rule of an immutable field.
+ *
+ * The result shares its unchanged parts with `stored`, so later comparisons skip them.
  */
 export function inStoredForm<T>(schema: Schema, value: T, stored: unknown): T {
-  if (deepEqual(value, stored)) return value;
+  if (deepEqual(value, stored)) return stored as T;
   if (schema.type === 'list' && Array.isArray(value) && Array.isArray(stored))
     return value.map((item: unknown, index) => inStoredForm(schema.items, item, stored[index])) as T;
   if (schema.type !== 'model' || !isRecord(value) || !isRecord(stored)) return value;
+  const { fields } = schema;
   const result: Record<string, unknown> = { ...value };
-  for (const [key, field] of Object.entries(schema.fields)) {
-    const [now, before] = [value[key], stored[key]];
-    if (now !== undefined && before !== undefined) result[key] = inStoredForm(field.schema, now, before);
-    else if (before !== undefined && isEmptyStruct(field, before)) result[key] = before;
-    else if (now !== undefined && isEmptyStruct(field, now)) delete result[key];
+  for (const key in value) {
+    const now = value[key];
+    const field = now === stored[key] || now === undefined ? undefined : entryOf(fields, key);
+    if (!field) continue;
+    if (stored[key] !== undefined) result[key] = inStoredForm(field.schema, now, stored[key]);
+    else if (isEmptyStruct(field, now)) delete result[key];
+  }
+  for (const key in stored) {
+    const field = value[key] === undefined && stored[key] !== undefined ? entryOf(fields, key) : undefined;
+    if (field && isEmptyStruct(field, stored[key])) result[key] = stored[key];
   }
   return result as T;
 }

@@ -2,11 +2,12 @@
  * The differences between two versions of an object, as sets of fields. An object, map or list that is new or gone belongs to the set
  * itself, beside what is in it; one that changed does not.
  */
-import { deepEqual } from '../object-rules.ts';
+import { isRecord } from '@flotilla/base';
+import { deepEqual, entryOf } from '../object-rules.ts';
 import { alwaysWritten, inGoForm } from '../go-form.ts';
 import type { Field } from '../schema/schema.ts';
-import { type FieldSet, emptySet, isEmptySet, memberAlone, setOf } from './field-set.ts';
-import { type Inner, type Place, type Shape, partsOf, shapeOf } from './shape.ts';
+import { type FieldSet, emptySet, isEmptySet, memberAlone } from './field-set.ts';
+import { type Inner, type JsonRecord, type Place, type Shape, partsOf, placeOf, shapeOf } from './shape.ts';
 
 export interface Comparison {
   readonly added: FieldSet;
@@ -15,6 +16,9 @@ export interface Comparison {
 }
 
 const nothing: Comparison = { added: emptySet, modified: emptySet, removed: emptySet };
+const leafAdded: Comparison = { ...nothing, added: memberAlone };
+const leafModified: Comparison = { ...nothing, modified: memberAlone };
+const leafRemoved: Comparison = { ...nothing, removed: memberAlone };
 
 export function isSame({ added, modified, removed }: Comparison): boolean {
   return isEmptySet(added) && isEmptySet(modified) && isEmptySet(removed);
@@ -31,59 +35,95 @@ export function compare(place: Place, before: unknown, after: unknown, form: For
   // Most of an object is unchanged, and checking that is faster than comparing it part by part.
   if (form === 'applied' ? before === after : deepEqual(before, after)) return nothing;
   const shape = shapeOf(place);
-  const old = partsOf(shape, before);
-  const now = partsOf(shape, after);
-  if (!old && !now) return compareLeaves(place, before, after, form);
-  const elements = elementsOf(shape, old, now);
-  if (elements.size === 0) return compareLeaves(place, before, after, form);
-
-  const added: [string, FieldSet][] = [];
-  const modified: [string, FieldSet][] = [];
-  const removed: [string, FieldSet][] = [];
-  for (const element of elements) {
-    const one = old?.get(element) ?? absentPart(shape, element, before);
-    const other = now?.get(element) ?? absentPart(shape, element, after);
-    const difference = compareParts(one, other, form);
-    if (difference.added !== emptySet) added.push([element, difference.added]);
-    if (difference.modified !== emptySet) modified.push([element, difference.modified]);
-    if (difference.removed !== emptySet) removed.push([element, difference.removed]);
-  }
+  if (shape.type === 'leaf') return compareLeaves(place, before, after, form);
+  const parts = new Parts();
+  if (shape.type === 'struct' || shape.type === 'map') parts.compareFields(shape, before, after, form);
+  else parts.compareItems(shape, before, after, form);
+  if (parts.count === 0) return compareLeaves(place, before, after, form);
   return {
-    added: setOf(before === undefined, added),
+    added: setWith(before === undefined, parts.added),
     // A value without a schema may change from a map to a scalar, or back.
-    modified: setOf(before !== undefined && after !== undefined && (!old || !now), modified),
-    removed: setOf(after === undefined, removed),
+    modified: setWith(before !== undefined && after !== undefined && parts.isOneSided, parts.modified),
+    removed: setWith(after === undefined, parts.removed),
   };
 }
 
+type Children = Map<string, FieldSet> | undefined;
+
+function setWith(member: boolean, children: Children): FieldSet {
+  if (children) return { member, children };
+  return member ? memberAlone : emptySet;
+}
+
+const noFields: JsonRecord = {};
+
+/** The differences between the parts of two values. Every write passes here, so it allocates only for parts that differ. */
+class Parts {
+  /** The number of parts that either value has. */
+  count = 0;
+  /** Whether one of the values is a leaf. */
+  isOneSided = false;
+  added: Children;
+  modified: Children;
+  removed: Children;
+
+  compareFields(shape: Extract<Shape, { type: 'struct' | 'map' }>, before: unknown, after: unknown, form: Form): void {
+    const [hasOld, hasNew] = [before === null || isRecord(before), after === null || isRecord(after)];
+    if (!hasOld && !hasNew) return;
+    this.isOneSided = hasOld !== hasNew;
+    const old = isRecord(before) ? before : noFields;
+    const now = isRecord(after) ? after : noFields;
+    const visit = (key: string, one: unknown, other: unknown): void => {
+      this.count++;
+      if (one === other && one !== undefined) return;
+      const place = placeOf(shape, key);
+      const { unset } = place as Partial<Field>;
+      const difference = compare(place, orUnset(one, unset, before), orUnset(other, unset, after), form);
+      if (difference !== nothing) this.#add(`f:${key}`, difference);
+    };
+    for (const key in now) if (now[key] !== undefined) visit(key, entryOf(old, key), now[key]);
+    for (const key in old)
+      if (old[key] !== undefined && entryOf(now, key) === undefined) visit(key, old[key], undefined);
+    if (shape.type === 'map') return;
+    for (const [key] of alwaysWritten(shape.fields)) {
+      if (old[key] === undefined && now[key] === undefined) visit(key, undefined, undefined);
+    }
+  }
+
+  compareItems(shape: Shape, before: unknown, after: unknown, form: Form): void {
+    const [old, now] = [partsOf(shape, before), partsOf(shape, after)];
+    this.isOneSided = !old || !now;
+    this.count = (old?.size ?? 0) + (now?.size ?? 0);
+    for (const [element, item] of now ?? []) this.#add(element, compareItem(old?.get(element), item, form));
+    for (const [element, item] of old ?? [])
+      if (!now?.has(element)) this.#add(element, compareItem(item, undefined, form));
+  }
+
+  #add(element: string, { added, modified, removed }: Comparison): void {
+    if (added !== emptySet) (this.added ??= new Map()).set(element, added);
+    if (modified !== emptySet) (this.modified ??= new Map()).set(element, modified);
+    if (removed !== emptySet) (this.removed ??= new Map()).set(element, removed);
+  }
+}
+
+/** Within an object that is there, some fields are never absent. */
+function orUnset(value: unknown, unset: unknown, around: unknown): unknown {
+  return value === undefined && around !== undefined && around !== null ? unset : value;
+}
+
 /** The items of a list that have the same key are one atomic value, which is another one than a single item with that key. */
-function compareParts(one: Inner | undefined, other: Inner | undefined, form: Form): Comparison {
+function compareItem(one: Inner | undefined, other: Inner | undefined, form: Form): Comparison {
   const place = (one ?? other)?.place;
   if (!place) return nothing;
-  if (one?.duplicates && other?.duplicates)
-    return deepEqual(one.duplicates, other.duplicates) ? nothing : { ...nothing, modified: memberAlone };
+  if (one?.duplicates && other?.duplicates) return deepEqual(one.duplicates, other.duplicates) ? nothing : leafModified;
   if (one?.duplicates) return { ...compare(place, undefined, other?.value, form), removed: memberAlone };
   if (other?.duplicates) return { ...compare(place, one?.value, undefined, form), added: memberAlone };
   return compare(place, one?.value, other?.value, form);
 }
 
 function compareLeaves({ schema }: Place, before: unknown, after: unknown, form: Form): Comparison {
-  if (before === undefined) return { ...nothing, added: memberAlone };
-  if (after === undefined) return { ...nothing, removed: memberAlone };
+  if (before === undefined) return leafAdded;
+  if (after === undefined) return leafRemoved;
   const isEqual = deepEqual(inGoForm(schema, before), form === 'applied' ? after : inGoForm(schema, after));
-  return isEqual ? nothing : { ...nothing, modified: memberAlone };
-}
-
-type Parts = ReadonlyMap<string, Inner> | undefined;
-
-function elementsOf(shape: Shape, old: Parts, now: Parts): ReadonlySet<string> {
-  const constant = shape.type === 'struct' ? alwaysWritten(shape.fields) : [];
-  return new Set([...(old?.keys() ?? []), ...(now?.keys() ?? []), ...constant.map(([name]) => `f:${name}`)]);
-}
-
-/** Within an object that is there, some fields are never absent. */
-function absentPart(shape: Shape, element: string, around: unknown): Inner | undefined {
-  if (shape.type !== 'struct' || around === undefined || around === null) return undefined;
-  const field: Field | undefined = shape.field(element.slice(2));
-  return field?.unset === undefined ? undefined : { place: field, value: field.unset };
+  return isEqual ? nothing : leafModified;
 }

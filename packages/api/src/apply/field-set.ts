@@ -9,7 +9,7 @@
  *     f:NAME    a field of an object            k:{"name":"web"}   an item of a list of objects, by its keys
  *     v:"x"     a value in a list that is a set  i:3                an item by its index
  */
-import { isRecord } from '@flotilla/base';
+import { createBoundedMap, isRecord } from '@flotilla/base';
 
 export interface FieldSet {
   /** Whether the place itself belongs to the set, not only places inside it. */
@@ -43,23 +43,19 @@ export function union(a: FieldSet, b: FieldSet): FieldSet {
 
 /** Returns the paths in `a` that are not in `b`. Places inside a member of `b` stay. */
 export function difference(a: FieldSet, b: FieldSet): FieldSet {
-  const children = new Map(a.children);
-  let isSmaller = a.member && b.member;
+  let children: Map<string, FieldSet> | undefined;
   for (const [element, taken] of b.children) {
     const child = a.children.get(element);
     const left = child && difference(child, taken);
-    if (!left || left === child) continue;
-    isSmaller = true;
-    if (isEmptySet(left)) children.delete(element);
-    else children.set(element, left);
+    if (left && left !== child) (children ??= new Map(a.children)).set(element, left);
   }
-  return isSmaller ? setOf(a.member && !b.member, children) : a;
+  return children || (a.member && b.member) ? setOf(a.member && !b.member, children ?? a.children) : a;
 }
 
 /** Returns the paths in `a` that are neither in `b` nor inside a member of `b`. */
 export function outside(a: FieldSet, b: FieldSet): FieldSet {
   if (b.member) return emptySet;
-  if (isEmptySet(b)) return a;
+  if (isEmptySet(a) || isEmptySet(b)) return a;
   const children = [...a.children].map(([element, child]): [string, FieldSet] => {
     return [element, outside(child, b.children.get(element) ?? emptySet)];
   });
@@ -82,19 +78,40 @@ export function* membersOf({ children }: FieldSet, path: readonly string[] = [])
 
 type FieldsV1 = { readonly [element: string]: FieldsV1 };
 
+/** The JSON of each set in `recentSets`. */
+const recentJson = new WeakMap<FieldSet, FieldsV1>();
+/** Sets by the text of their JSON. The pods of one template have the same, and most writes leave them as they are. */
+const recentSets = createBoundedMap<string, FieldSet>(256);
+const recentTextMaxLength = 4096;
+
 /** The JSON of a set, its elements in order, so that equal sets have equal texts. */
-export function fieldsV1Of({ member, children }: FieldSet): FieldsV1 {
+export function fieldsV1Of(set: FieldSet): FieldsV1 {
+  return recentJson.get(set) ?? jsonOf(set);
+}
+
+const noFields: FieldsV1 = {};
+
+function jsonOf({ member, children }: FieldSet): FieldsV1 {
+  if (children.size === 0) return noFields;
   const fields: Record<string, FieldsV1> = {};
-  if (children.size === 0) return fields;
-  if (member) fields['.'] = {};
+  if (member) fields['.'] = noFields;
   // Every element has a prefix, so none is `__proto__`.
-  for (const element of [...children.keys()].sort()) fields[element] = fieldsV1Of(children.get(element) ?? emptySet);
+  for (const element of [...children.keys()].sort()) fields[element] = jsonOf(children.get(element) ?? emptySet);
   return fields;
 }
 
 /** @returns undefined for JSON of any other form. */
 export function setOfFieldsV1(value: unknown): FieldSet | undefined {
-  return isRecord(value) ? placesIn(value, { isRoot: true }) : undefined;
+  if (!isRecord(value)) return undefined;
+  const text = JSON.stringify(value);
+  const known = recentSets.get(text);
+  if (known) return known;
+  const set = placesIn(value, { isRoot: true });
+  if (set && text.length <= recentTextMaxLength) {
+    recentSets.set(text, set);
+    recentJson.set(set, jsonOf(set));
+  }
+  return set;
 }
 
 function placesIn(

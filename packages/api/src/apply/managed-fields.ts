@@ -9,6 +9,7 @@
  */
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
+import { withMetadata } from '../object-rules.ts';
 import { applyConflict } from '../status.ts';
 import { type Comparison, compare, isSame } from './compare.ts';
 import {
@@ -69,6 +70,11 @@ function bare(object: KubeObject): KubeObject {
   return { ...object, metadata };
 }
 
+/** For comparisons, to which an undefined field is absent. It is cheaper than `bare`. */
+function unmanagedPart(object: KubeObject): KubeObject {
+  return object.metadata.managedFields ? withMetadata(object, { managedFields: undefined }) : object;
+}
+
 /** Returns the differences, as the managers of each version see them. */
 function comparisons(
   { kind, live, writer, resetFields }: TrackedWrite,
@@ -81,7 +87,8 @@ function comparisons(
     const shown = (one: KubeObject): KubeObject =>
       version && version !== kind ? version.fromStored(kind.toStored(one)) : one;
     const form = writer.operation === 'Apply' && version === kind ? 'applied' : 'decoded';
-    const all = version && compare(rootOf(version), live ? bare(shown(live)) : {}, bare(shown(object)), form);
+    const all =
+      version && compare(rootOf(version), live ? unmanagedPart(shown(live)) : {}, unmanagedPart(shown(object)), form);
     // For a custom resource, Kubernetes knows the reset fields in the request's version only.
     const ignored = kind.conversion && version !== kind ? emptySet : setOfPaths(resetFields);
     const left = all && {
@@ -112,8 +119,8 @@ export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: r
   const others = reconciled(kind, managers).flatMap((manager) => {
     const seen = comparisonIn(manager.apiVersion);
     if (!seen) return [];
-    const lost = union(union(seen.added, seen.modified), seen.removed);
-    return [{ ...manager, set: difference(manager.set, lost) }];
+    const set = [seen.added, seen.modified, seen.removed].reduce(difference, manager.set);
+    return [set === manager.set ? manager : { ...manager, set }];
   });
   if (isEmptySet(changed)) return withManagers(object, others);
   const before = others.find((manager) => isSameWriter(manager, writer));

@@ -31,7 +31,19 @@ export type Shape =
 const leaf: Shape = { type: 'leaf' };
 const anyLeaf: Place = { schema: { type: 'raw' }, merging: {} };
 
-export function shapeOf({ schema, merging }: Place): Shape {
+const shapes = new WeakMap<Place, Shape>();
+
+export function shapeOf(place: Place): Shape {
+  const { type } = place.schema;
+  if (type !== 'model' && type !== 'map' && type !== 'list') return leaf;
+  const known = shapes.get(place);
+  if (known) return known;
+  const shape = newShape(place);
+  shapes.set(place, shape);
+  return shape;
+}
+
+function newShape({ schema, merging }: Place): Shape {
   if (merging.mapType === 'atomic') return leaf;
   switch (schema.type) {
     case 'model': {
@@ -142,7 +154,11 @@ export function keyElement({ keys, item }: Extract<Shape, { type: 'items' }>, va
   return pairs.length === 0 ? undefined : `k:${JSON.stringify(Object.fromEntries(pairs))}`;
 }
 
+const roots = new WeakMap<Schema, Place>();
+
 /** The place of a whole object. */
-export function rootOf({ model }: { readonly model: Place['schema'] }): Place {
-  return { schema: model, merging: {} };
+export function rootOf({ model }: { readonly model: Schema }): Place {
+  const place = roots.get(model) ?? { schema: model, merging: {} };
+  roots.set(model, place);
+  return place;
 }

@@ -29,9 +29,14 @@ type Present<T> = { [K in keyof T]?: NonNullable<T[K]> };
 
 /** `defaults` under what is given; `undefined` counts as not given, so that the result has all of both. */
 export function withDefaults<T extends object, D extends Present<T>>(defaults: D, given: T): T & D {
-  const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  let completed: object = given;
+  for (const key in defaults) {
+    if (Reflect.get(given, key) !== undefined) continue;
+    if (completed === given) completed = { ...given };
+    Reflect.set(completed, key, defaults[key]);
+  }
   // Every key of D is set, by `given` or by `defaults`, and every key of T is as given.
-  return { ...defaults, ...set } as T & D;
+  return completed as T & D;
 }
 
 const pathComponent = /^[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*$/u;

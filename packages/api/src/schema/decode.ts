@@ -5,7 +5,7 @@
  * not decoding.
  *
  * Every write passes here, so the walk visits what is given, not all that could be, and builds a path only for an error
- * message.
+ * message. It copies only what it changes: the result shares all other parts with the input.
  */
 import { type OperatingError, isRecord } from '@flotilla/base';
 import { shownPath, strictProblemsMax } from './duplicate-keys.ts';
@@ -65,14 +65,18 @@ function decodeValue(schema: Schema, value: unknown, walk: Walk): unknown {
   switch (schema.type) {
     case 'model':
       return decodeModel(schema, value, walk);
-    case 'list':
+    case 'list': {
       if (!Array.isArray(value)) throw wrongType(schema, value, walk);
-      return value.map((item: unknown, index) => decodeItem(schema.items, item, { step: index, walk }));
-    case 'map':
+      const items = value.map((item: unknown, index) => decodeItem(schema.items, item, { step: index, walk }));
+      return items.every((item, index) => item === value[index]) ? value : items;
+    }
+    case 'map': {
       if (!isRecord(value)) throw wrongType(schema, value, walk);
-      return Object.fromEntries(
-        Object.keys(value).map((key) => [key, decodeItem(schema.values, value[key], { step: key, walk })]),
-      );
+      const keys = Object.keys(value);
+      const items = keys.map((key) => decodeItem(schema.values, value[key], { step: key, walk }));
+      if (keys.every((key, index) => items[index] === value[key])) return value;
+      return Object.fromEntries(keys.map((key, index) => [key, items[index]]));
+    }
     default: {
       const decoded = scalarDecoders[schema.type](value);
       if (decoded === undefined) throw wrongType(schema, value, walk);
@@ -99,54 +103,65 @@ export function emptyValue(schema: Schema): unknown {
   return scalarZeros[schema.type];
 }
 
-/** The fields that a decoded object has even if nothing was given. */
-const presentFields = new WeakMap<Model, readonly (readonly [string, Field])[]>();
-
-function presentFieldsOf(model: Model): readonly (readonly [string, Field])[] {
-  const known = presentFields.get(model);
-  if (known) return known;
-  const found = Object.entries(model.fields).filter(([, { required, filled }]) => required || filled);
-  presentFields.set(model, found);
-  return found;
+interface FieldTable {
+  readonly byName: ReadonlyMap<string, Field>;
+  /** The fields that a decoded object has even if nothing was given. */
+  readonly present: readonly (readonly [string, Field])[];
 }
 
-function decodeModel(model: Model, value: unknown, walk: Walk): Record<string, unknown> {
+const tables = new WeakMap<Model, FieldTable>();
+
+function tableOf(model: Model): FieldTable {
+  const known = tables.get(model);
+  if (known) return known;
+  const all = Object.entries(model.fields);
+  const table = { byName: new Map(all), present: all.filter(([, { required, filled }]) => required || filled) };
+  tables.set(model, table);
+  return table;
+}
+
+function decodeModel(model: Model, value: unknown, walk: Walk): unknown {
   if (!isRecord(value)) throw wrongType(model, value, walk);
   const { steps, models } = walk;
-  const { fields } = model;
-  const result: Record<string, unknown> = {};
+  const { byName, present } = tableOf(model);
+  /** Has known keys only, so none of them can be `__proto__`. */
+  let copy: Record<string, unknown> | undefined;
   models.push(model);
-  for (const key of Object.keys(value)) {
-    const field = Object.hasOwn(fields, key) ? fields[key] : undefined;
+  for (const key in value) {
+    const field = byName.get(key);
     steps.push(key);
     if (!field) reportUnknown(walk);
-    else decodeGiven(field, { key, value: value[key], result }, walk);
+    const decoded = field && decodeField(field, value[key], walk);
     steps.pop();
+    if (decoded === undefined || decoded !== value[key]) copy ??= fieldsBefore(value, key);
+    if (copy && decoded !== undefined) copy[key] = decoded;
   }
-  for (const [key, field] of presentFieldsOf(model)) {
-    if (result[key] !== undefined) continue;
+  for (const [key, field] of present) {
+    if ((copy ?? value)[key] !== undefined) continue;
     steps.push(key);
     const absent = absentValue(field, walk);
-    if (absent !== undefined) result[key] = absent;
+    if (absent !== undefined) (copy ??= { ...value })[key] = absent;
     steps.pop();
   }
   models.pop();
-  return result;
+  return copy ?? value;
 }
 
-interface Given {
-  readonly key: string;
-  readonly value: unknown;
-  readonly result: Record<string, unknown>;
+function fieldsBefore(value: Readonly<Record<string, unknown>>, end: string): Record<string, unknown> {
+  const fields: Record<string, unknown> = {};
+  for (const key in value) {
+    if (key === end) break;
+    fields[key] = value[key];
+  }
+  return fields;
 }
 
-/** Known keys only, so none of them can be `__proto__`. */
-function decodeGiven(field: Field, { key, value, result }: Given, walk: Walk): void {
-  if (value === null || value === undefined) return;
-  const { schema, required, isLeftOutEmpty } = field;
+/** Returns undefined for a value that counts as absent. */
+function decodeField({ schema, required, isLeftOutEmpty, keepsEmpty }: Field, value: unknown, walk: Walk): unknown {
+  if (value === null || value === undefined) return undefined;
   const decoded = decodeValue(schema, value, walk);
   const isAbsence = isLeftOutEmpty === true ? isZero(schema, decoded) : !required && isEmptyCollection(schema, decoded);
-  if (!isAbsence || field.keepsEmpty === true) result[key] = decoded;
+  return !isAbsence || keepsEmpty === true ? decoded : undefined;
 }
 
 function absentValue({ schema, filled }: Field, walk: Walk): unknown {
@@ -172,7 +187,7 @@ function reportUnknown({ steps, problems }: Walk): void {
 export function decode<T>(model: Model<T>, value: unknown): Decoded<T> {
   const walk: Walk = { steps: [], models: [], problems: [] };
   const object = decodeModel(model, value, walk);
-  // The walk has just made the object from the schema that T is derived from.
+  // The walk has just checked the object against the schema that T is derived from.
   return { object: object as T, strictProblems: walk.problems };
 }
 

@@ -75,8 +75,11 @@ function parseTime(value: string, layout: string): { readonly seconds: string; r
   return { seconds, micros: (match[2] ?? '.').slice(1) };
 }
 
-/** Nearly every time is written so already. The 29th and later days are left to the calendar. */
-const canonicalTime = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/u;
+/** The 29th of February and each 31st are left to the calendar. */
+const canonicalSeconds = String.raw`\d{4}-(?!02-(?:29|30))(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|30)T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d`;
+/** Nearly every time is written so already. */
+const canonicalTime = new RegExp(`^${canonicalSeconds}Z$`, 'u');
+const canonicalMicroTime = new RegExp(String.raw`^${canonicalSeconds}\.\d{6}Z$`, 'u');
 
 function decodeTime(value: unknown): string | undefined {
   if (typeof value !== 'string') return undefined;
@@ -86,6 +89,7 @@ function decodeTime(value: unknown): string | undefined {
 
 function decodeMicroTime(value: unknown): string | undefined {
   if (typeof value !== 'string') return undefined;
+  if (canonicalMicroTime.test(value)) return value;
   const layout = '2006-01-02T15:04:05.000000Z07:00';
   const { seconds, micros } = parseTime(value, layout);
   if (micros.length !== 6) {

@@ -81,9 +81,22 @@ function divideAwayFromZero(dividend: bigint, divisor: bigint): bigint {
   return dividend < 0n ? quotient - 1n : quotient + 1n;
 }
 
+/** A cluster has few distinct quantities, and each write of a pod parses its own several times. */
+const parsed = new Map<string, Quantity>();
+const parsedMax = 1024;
+
 /** Throws `API_BAD_QUANTITY` with Kubernetes' message for an invalid quantity. */
 export function parseQuantity(input: string | number): Quantity {
-  const { negative, whole, fraction, suffix } = split(String(input).trim());
+  const text = String(input);
+  const known = parsed.get(text);
+  if (known) return known;
+  const quantity = quantityOf(split(text.trim()));
+  if (parsed.size === parsedMax) parsed.clear();
+  if (text.length <= maxLength) parsed.set(text, quantity);
+  return quantity;
+}
+
+function quantityOf({ negative, whole, fraction, suffix }: Parts): Quantity {
   const { notation, exponent, bits } = scaleOf(suffix);
   const digits = BigInt(`0${whole}${fraction}`) << BigInt(bits);
   const power = 9 + exponent - fraction.length;
