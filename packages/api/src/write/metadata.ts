@@ -17,15 +17,12 @@ export function newUid(randomness: Randomness): string {
   return bytes.toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/u, '$1-$2-$3-$4-$5');
 }
 
-export interface Identity {
-  readonly uid: string;
-  readonly creationTimestamp: string;
-}
-
-/** The metadata of a new object: identity from the server, nothing that only servers and controllers set. */
-export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target, identity: Identity): NamedMeta {
+/** The metadata of a new object: nothing that only servers and controllers set. */
+export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target): NamedMeta {
   const {
     resourceVersion,
+    uid: _uid,
+    creationTimestamp: _creationTimestamp,
     deletionTimestamp: _deletionTimestamp,
     deletionGracePeriodSeconds: _deletionGracePeriodSeconds,
     selfLink: _selfLink,
@@ -37,22 +34,27 @@ export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target, id
   if (/^0*[1-9]\d*$/u.test(resourceVersion ?? '')) {
     throw badRequest('resourceVersion should not be set on objects to be created');
   }
-  return { ...rest, ...(kind.namespaced && { namespace }), ...identity };
+  return kind.namespaced ? Object.assign(rest, { namespace }) : rest;
 }
 
 /** The metadata of an object that replaces `old`: what identifies it stays. Validation rejects a change of its uid, or of how it is being deleted. */
-export function keptMetadata(metadata: NamedMeta, old: NamedMeta): NamedMeta {
-  const { selfLink: _selfLink, managedFields: _managedFields, ...rest } = metadata;
+export function keptMetadata(
+  metadata: NamedMeta,
+  old: NamedMeta,
+  managedFields: NamedMeta['managedFields'],
+): NamedMeta {
+  const { selfLink: _selfLink, ...rest } = metadata;
   const { creationTimestamp, deletionTimestamp = rest.deletionTimestamp, resourceVersion } = old;
   const { uid = old.uid, deletionGracePeriodSeconds = old.deletionGracePeriodSeconds } = rest;
-  return {
-    ...rest,
+  const kept = {
     uid,
     creationTimestamp,
     resourceVersion,
     deletionTimestamp,
     deletionGracePeriodSeconds,
+    managedFields,
   };
+  return Object.assign(rest, kept);
 }
 
 /** Drops owner references that repeat an earlier one exactly, and warns the writer. */
@@ -88,6 +90,7 @@ export function addressed<T extends KubeObject>(object: T, { kind, namespace, na
   if (name !== '' && givenName !== '' && givenName !== name) {
     throw badRequest(`the name of the object (${givenName}) does not match the name on the URL (${name})`);
   }
+  if (givenName !== '' && given.namespace === (kind.namespaced ? namespace : undefined)) return object;
   const { namespace: _, ...rest } = given;
   const metadata = { ...rest, name: name === '' ? givenName : name, ...(kind.namespaced && { namespace }) };
   return { ...object, metadata };

@@ -13,7 +13,7 @@
 import type { Clock, Randomness } from '@flotilla/base';
 import type { FieldValidation } from '../decode-body.ts';
 import type { FieldError } from '../field-error.ts';
-import type { KubeObject } from '../object.ts';
+import type { KubeObject, NamedMeta } from '../object.ts';
 import { withMetadata } from '../object-rules.ts';
 import { generatedName } from '../random-name.ts';
 import { inStoredForm, respelled } from '../go-form.ts';
@@ -25,6 +25,7 @@ import { isApply, managedFieldsAfter } from './managed-fields-after.ts';
 import { checkPreconditions, checkVersion, keptMetadata, newMetadata, newUid, withDistinctOwners } from './metadata.ts';
 import { type ServedPart, servedPart } from './served-part.ts';
 import { type Target, resourceOf } from './target.ts';
+import { isFromTemplate, sharedByTemplate } from './templates.ts';
 
 export interface WriteRequest {
   readonly operation: 'create' | 'update' | 'patch';
@@ -45,6 +46,8 @@ export interface WriteRequest {
   readonly fieldValidation: FieldValidation;
   /** Adds a `Warning` header to the response. */
   warn(text: string): void;
+  /** True if nobody gets the warnings, so that they need not be looked for. */
+  readonly isQuiet?: boolean | undefined;
 }
 
 /** The result of a write on the stored object. An object that is being deleted and has no finalizers left is deleted. */
@@ -78,19 +81,56 @@ export function objectWrite(request: WriteRequest, dependencies: WriteDependenci
   const { target, operation, subresource } = request;
   const part = servedPart(target.kind, subresource);
   if (!part) throw methodNotAllowed(resourceOf(target), operation);
-  const desired = desiredBy(request, part, dependencies);
+  const { view } = part;
   if (operation !== 'create' || subresource !== '') {
-    return { drawsName: false, ...replacement(request, part, desired, dependencies), view: part.view };
+    const { propose, settle } = replacement(request, part, desiredBy(request, part, dependencies), dependencies);
+    return { drawsName: false, propose, settle, view };
   }
-  const { name, generateName = '' } = desired(undefined).metadata;
-  const drawsName = name === '' && generateName !== '';
-  return { drawsName, ...creation(request, desired, dependencies), view: part.view };
+  const { metadata, anonymous } = newObject(request, part, dependencies);
+  const { propose, settle } = creation(request, anonymous, dependencies);
+  return { drawsName: isNameless(metadata), propose, settle, view };
 }
 
 type Halves = Pick<ObjectWrite, 'propose' | 'settle'>;
 
-function creation(request: WriteRequest, desired: Desired, dependencies: WriteDependencies): Halves {
-  const { clock, randomness, keepsManagers = true } = dependencies;
+function isNameless({ name, generateName = '' }: NamedMeta): boolean {
+  return name === '' && generateName !== '';
+}
+
+/** @throws ApiError BadRequest for a malformed body. */
+function newObject(
+  request: WriteRequest,
+  part: ServedPart,
+  dependencies: WriteDependencies,
+): { readonly metadata: NamedMeta; readonly anonymous: () => KubeObject } {
+  const sentBy = (asked: WriteRequest): KubeObject => desiredBy(asked, part, dependencies)(undefined);
+  if (!isFromTemplate(request)) {
+    const sent = sentBy(request);
+    return { metadata: sent.metadata, anonymous: () => anonymousObject(request, sent, dependencies) };
+  }
+  const { clock, keepsManagers } = dependencies;
+  const shared = sharedByTemplate(request, [timestamp(clock.wallMs()), keepsManagers], (asked) =>
+    anonymousObject(asked, sentBy(asked), dependencies),
+  );
+  return { metadata: shared.metadata, anonymous: () => shared };
+}
+
+/** A new object with its defaults and managers, but without an identity or a generated name. */
+function anonymousObject(request: WriteRequest, sent: KubeObject, dependencies: WriteDependencies): KubeObject {
+  const { clock, keepsManagers = true } = dependencies;
+  const { target } = request;
+  const given = target.kind.toStored({ ...sent, metadata: newMetadata(sent.metadata, target) });
+  const object = withDefaults(request, withDistinctOwners(given, request), clock);
+  if (!keepsManagers && !isApply(request)) return object;
+  const managedFields = managedFieldsAfter(request, { stored: undefined, sent, object, nowMs: clock.wallMs() });
+  return withMetadata(object, { managedFields });
+}
+
+function creation(
+  request: WriteRequest,
+  anonymous: () => KubeObject,
+  { clock, randomness }: WriteDependencies,
+): Halves {
   const { target } = request;
   const { resource } = target.kind;
   const identity = { uid: newUid(randomness), creationTimestamp: timestamp(clock.wallMs()) };
@@ -98,20 +138,10 @@ function creation(request: WriteRequest, desired: Desired, dependencies: WriteDe
   return {
     propose(stored) {
       if (stored) throw alreadyExists(resourceOf(target), stored.metadata.name);
-      const sent = desired(undefined);
-      const { name, generateName = '' } = sent.metadata;
-      const isDrawn = name === '' && generateName !== '';
-      const given = { ...sent.metadata, name: isDrawn ? generatedName(generateName, () => randomness.next()) : name };
-      const object = withDefaults(
-        request,
-        withDistinctOwners(target.kind.toStored({ ...sent, metadata: newMetadata(given, target, identity) }), request),
-        clock,
-      );
-      const managedFields =
-        keepsManagers || isApply(request)
-          ? managedFieldsAfter(request, { stored, sent, object, nowMs: clock.wallMs() })
-          : undefined;
-      return resource.strategy.prepareForCreate({ ...object, metadata: { ...object.metadata, managedFields } });
+      const object = anonymous();
+      const { name: given, generateName = '' } = object.metadata;
+      const name = isNameless(object.metadata) ? generatedName(generateName, () => randomness.next()) : given;
+      return resource.strategy.prepareForCreate(withMetadata(object, { name, ...identity }));
     },
     settle(_stored, proposed) {
       const completed = withDefaults(request, withDistinctOwners(withMetadata(proposed, identity), request), clock);
@@ -120,7 +150,7 @@ function creation(request: WriteRequest, desired: Desired, dependencies: WriteDe
         ...resource.validate(object),
         ...(target.kind.validateVersion?.(object, undefined) ?? []),
       ]);
-      for (const warning of resource.warnings(object, undefined)) request.warn(warning);
+      warnOf(request, object, undefined);
       return { type: 'put', object };
     },
   };
@@ -137,15 +167,17 @@ function replacement(
   const [storage] = resource.versions;
   const mayCreate =
     subresource === '' && (isApply(request) || (operation === 'update' && resource.strategy.allowCreateOnUpdate));
-  const created = mayCreate ? creation(request, withoutVersion(target, desired), dependencies) : undefined;
-  const absent = (): Error => notFound(resourceOf(target), target.name);
+  let halves: Halves | undefined;
+  const anonymous = (): KubeObject =>
+    anonymousObject(request, withoutVersion(target, desired(undefined)), dependencies);
+  const created = (): Halves => {
+    if (!mayCreate) throw notFound(resourceOf(target), target.name);
+    return (halves ??= creation(request, anonymous, dependencies));
+  };
 
   return {
     propose(stored) {
-      if (!stored) {
-        if (created) return created.propose(undefined);
-        throw absent();
-      }
+      if (!stored) return created().propose(undefined);
       const sent = desired(stored);
       // In a patch of the object, the uid is no precondition but an immutable field.
       if (operation !== 'patch' || part.type !== target.kind)
@@ -160,18 +192,15 @@ function replacement(
       const managedFields = part.isUnmanaged
         ? stored.metadata.managedFields
         : managedFieldsAfter(request, { stored, sent, object, nowMs });
-      const metadata = { ...keptMetadata(object.metadata, stored.metadata), managedFields };
+      const metadata = keptMetadata(object.metadata, stored.metadata, managedFields);
       return prepared({ ...object, metadata }, comparable(stored, object));
     },
     settle(stored, proposed) {
-      if (!stored) {
-        if (created) return created.settle(undefined, proposed);
-        throw absent();
-      }
+      if (!stored) return created().settle(undefined, proposed);
       const old = comparable(stored, proposed);
       const object = prepared(defaulted(withDistinctOwners(proposed, request)), old);
       check(target, stored, problems(object, old));
-      if (part.rules === 'object') for (const warning of resource.warnings(object, stored)) request.warn(warning);
+      if (part.rules === 'object') warnOf(request, object, stored);
       return { type: isOver(object) ? 'delete' : 'put', object };
     },
   };
@@ -220,21 +249,22 @@ function replacement(
  * uid too, it means only that deleted object.
  * @throws ApiError Conflict.
  */
-function withoutVersion(target: Target, desired: Desired): Desired {
-  return (stored) => {
-    const sent = desired(stored);
-    const { resourceVersion = '', uid = '', ...metadata } = sent.metadata;
-    if (!/^\d*$/u.test(resourceVersion)) throw badRequest(`invalid resourceVersion ${JSON.stringify(resourceVersion)}`);
-    if (uid === '') return { ...sent, metadata };
-    const detail = `Precondition failed: UID in precondition: ${uid}, UID in object meta: `;
-    throw conflict(resourceOf(target), target.name, detail);
-  };
+function withoutVersion(target: Target, sent: KubeObject): KubeObject {
+  const { resourceVersion = '', uid = '', ...metadata } = sent.metadata;
+  if (!/^\d*$/u.test(resourceVersion)) throw badRequest(`invalid resourceVersion ${JSON.stringify(resourceVersion)}`);
+  if (uid === '') return { ...sent, metadata };
+  const detail = `Precondition failed: UID in precondition: ${uid}, UID in object meta: `;
+  throw conflict(resourceOf(target), target.name, detail);
 }
 
 function withDefaults(request: WriteRequest, object: KubeObject, clock: Clock): KubeObject {
   const { resource } = request.target.kind;
   const completed = resource.defaults(object);
   return resource.strategy.defaultTimes?.(completed, timestamp(clock.wallMs())) ?? completed;
+}
+
+function warnOf({ target, isQuiet, warn }: WriteRequest, object: KubeObject, stored: KubeObject | undefined): void {
+  if (isQuiet !== true) for (const warning of target.kind.resource.warnings(object, stored)) warn(warning);
 }
 
 function check({ kind }: Target, { metadata }: KubeObject, errors: readonly FieldError[]): void {

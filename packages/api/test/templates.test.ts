@@ -1,0 +1,54 @@
+/** Creations with the same body share work, and must be as if they did not. */
+import { createManualClock, seededRandomness } from '@flotilla/base';
+import t from 'tap';
+import { type KubeObject, type WriteRequest, deepEqual, objectWrite, pods } from '@flotilla/api';
+
+const clock = createManualClock();
+const randomness = seededRandomness(1);
+const body = JSON.stringify({
+  metadata: { generateName: 'web-' },
+  spec: { containers: [{ name: 'main', image: 'web' }], typo: true },
+});
+
+function create(changes: Partial<WriteRequest> = {}): { object: KubeObject; warnings: string[] } {
+  const warnings: string[] = [];
+  const request: WriteRequest = {
+    operation: 'create',
+    target: { kind: pods, namespace: 'default', name: '' },
+    subresource: '',
+    body,
+    contentType: '',
+    fieldManager: 'first',
+    force: false,
+    fieldValidation: 'Warn',
+    warn: (text) => warnings.push(text),
+    ...changes,
+  };
+  const rules = objectWrite(request, { clock, randomness });
+  return { object: rules.settle(undefined, rules.propose(undefined)).object, warnings };
+}
+
+t.test('pods of one template share their managers, and each has its own identity and warnings', async (t) => {
+  const [a, b] = [create(), create()];
+  t.equal(a.object.metadata.managedFields, b.object.metadata.managedFields);
+  t.not(a.object.metadata.name, b.object.metadata.name);
+  t.not(a.object.metadata.uid, b.object.metadata.uid);
+  t.strictSame([a.warnings, b.warnings], [['unknown field "spec.typo"'], ['unknown field "spec.typo"']]);
+});
+
+t.test('the same body is written anew for another manager, namespace, validation or second', async (t) => {
+  const after = (changes: Partial<WriteRequest>) => create() && create(changes).object.metadata;
+  t.match(after({ fieldManager: 'second' }).managedFields, [{ manager: 'second' }]);
+  t.equal(after({ target: { kind: pods, namespace: 'other', name: '' } }).namespace, 'other');
+  t.throws(() => after({ fieldValidation: 'Strict' }), /unknown field "spec.typo"/);
+  create();
+  await clock.advance(1000);
+  const { managedFields, creationTimestamp } = create().object.metadata;
+  t.match(managedFields, [{ time: creationTimestamp }]);
+});
+
+t.test('a key that objects inherit is a difference like any other', async (t) => {
+  t.notOk(deepEqual({}, { constructor: 'a' }));
+  t.notOk(deepEqual({ constructor: 'a' }, {}));
+  t.ok(deepEqual({ a: undefined }, { b: undefined }));
+});
