@@ -3,7 +3,7 @@
  * tried again only when the attempt certainly changed nothing: it never left this process, or the server said that
  * it had no leader to propose to. Otherwise nobody knows, and the caller is told so (`ETCD_UNKNOWN_OUTCOME`).
  */
-import { type Clock, OperatingError, type Randomness, createBackoff, sleep } from '@flotilla/base';
+import { type Backoff, type Clock, OperatingError, type Randomness, createBackoff, sleep } from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { mayHaveHappened, operatingErrorOf, unknownOutcome } from './errors.ts';
@@ -54,8 +54,8 @@ export function createCaller(options: CallerOptions): Caller {
 
   const attemptOptions = (call: UnaryCall<unknown>, timeoutMs: number): CallOptions => ({
     timeoutMs: Math.max(1, Math.ceil(timeoutMs)),
-    ...(call.limits?.signal ? { signal: call.limits.signal } : {}),
-    ...(call.needsLeader ? { metadata: leaderRequired } : {}),
+    signal: call.limits?.signal,
+    metadata: call.needsLeader ? leaderRequired : undefined,
   });
 
   return {
@@ -63,7 +63,7 @@ export function createCaller(options: CallerOptions): Caller {
       const { repeatable, limits } = call;
       const deadlineMs = clock.monotonicMs() + (limits?.timeoutMs ?? options.timeoutMs);
       const leftMs = (): number => deadlineMs - clock.monotonicMs();
-      const backoff = createBackoff({ initialMs: 20, maxMs: 250 }, randomness);
+      let backoff: Backoff | undefined;
       for (let attempts = 1; ; attempts++) {
         const endpoint = endpoints.current();
         try {
@@ -81,6 +81,7 @@ export function createCaller(options: CallerOptions): Caller {
           endpoints.failed(endpoint, error.message);
           if (!repeatable && mayHaveHappened(error)) throw verdict(error, repeatable);
           // Pause only after every endpoint was tried.
+          backoff ??= createBackoff({ initialMs: 20, maxMs: 250 }, randomness);
           const pauseMs = attempts % endpoints.all.length === 0 ? backoff.nextMs() : 0;
           if (pauseMs >= leftMs()) throw verdict(error, repeatable);
           if (pauseMs > 0) await sleep(clock, pauseMs, limits?.signal);

@@ -97,19 +97,19 @@ export function isReadOnly(request: TxnRequest): boolean {
 }
 
 function compareToWire(compare: Compare): etcdserverpb.Compare.$Properties {
-  // Spreads stand last: Node 20 is many times slower where new keys follow one.
-  const common = { result: compareResults[compare.result], ...rangeToWire(compare) };
+  const result = compareResults[compare.result];
+  const { key, range_end } = rangeToWire(compare);
   switch (compare.target) {
     case 'version':
-      return { target: wireCompareTarget.VERSION, version: integer(compare.operand), ...common };
+      return { target: wireCompareTarget.VERSION, version: integer(compare.operand), result, key, range_end };
     case 'createRevision':
-      return { target: wireCompareTarget.CREATE, create_revision: integer(compare.operand), ...common };
+      return { target: wireCompareTarget.CREATE, create_revision: integer(compare.operand), result, key, range_end };
     case 'modRevision':
-      return { target: wireCompareTarget.MOD, mod_revision: integer(compare.operand), ...common };
+      return { target: wireCompareTarget.MOD, mod_revision: integer(compare.operand), result, key, range_end };
     case 'value':
-      return { target: wireCompareTarget.VALUE, value: toBytes(compare.operand), ...common };
+      return { target: wireCompareTarget.VALUE, value: toBytes(compare.operand), result, key, range_end };
     case 'lease':
-      return { target: wireCompareTarget.LEASE, lease: fromId(compare.operand), ...common };
+      return { target: wireCompareTarget.LEASE, lease: fromId(compare.operand), result, key, range_end };
   }
 }
 

@@ -56,10 +56,10 @@ export interface Channel {
 }
 
 export interface CallOptions {
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /** Milliseconds from now until the call fails with DEADLINE_EXCEEDED. Default: none. */
   readonly timeoutMs?: number;
-  readonly metadata?: Readonly<Record<string, string>>;
+  readonly metadata?: Readonly<Record<string, string>> | undefined;
   /** Wait for a connection instead of failing with UNAVAILABLE when there is none. */
   readonly waitForReady?: boolean;
 }
@@ -125,8 +125,10 @@ function callOf(channel: CallChannel, method: Method): unknown {
   };
   switch (method.kind) {
     case 'unary':
-      return async (request: unknown, options: CallOptions = {}) =>
-        callUnary(channel, { ...settingsOf(options), message: encode(request) });
+      return async (request: unknown, options: CallOptions = {}) => {
+        const { signal, timeoutMs, waitForReady, head } = settingsOf(options);
+        return callUnary(channel, { signal, timeoutMs, waitForReady, head, decode, message: encode(request) });
+      };
     case 'serverStream':
       return async function* (request: unknown, options: CallOptions = {}) {
         yield* callStreaming(channel, { ...settingsOf(options), encode, messages: encode(request) });

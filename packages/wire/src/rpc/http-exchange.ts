@@ -4,10 +4,10 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Writable } from 'node:stream';
+import type { Readable, Writable } from 'node:stream';
 
 /** The body is an async iterable of buffers. */
-export interface HttpRequest extends AsyncIterable<unknown> {
+export interface HttpRequest extends Readable {
   readonly method?: string | undefined;
   /** The path, with the query. */
   readonly url?: string | undefined;
