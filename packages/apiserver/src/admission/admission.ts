@@ -61,15 +61,17 @@ export function admissionChain(plugins: readonly AdmissionPlugin[], metrics: Adm
       let isChangedByUsers = false;
       const timer = metrics.step('admit', attributes.operation);
       const round = async (start: KubeObject, isSecond: boolean): Promise<KubeObject> => {
-        let object = start;
+        let present: AdmissionAttributes = { ...attributes, object: start, repeats: { isSecond, left } };
         for (const plugin of concernedBy(attributes).mutating) {
-          const present = { repeats: { isSecond, left }, ...attributes, object };
           timer.next(plugin.name);
-          object = await plugin.mutate(present, cluster);
-          if (plugin.runsUserRules === true && object !== present.object)
-            isChangedByUsers ||= !deepEqual(object, present.object);
+          if (isIdle(plugin, cluster)) continue;
+          const result = plugin.mutate(present, cluster);
+          const object = result instanceof Promise ? await result : result;
+          if (object === present.object) continue;
+          if (plugin.runsUserRules === true) isChangedByUsers ||= !deepEqual(object, present.object);
+          present = { ...present, object };
         }
-        return object;
+        return present.object;
       };
       let isRejected = true;
       try {
@@ -88,7 +90,8 @@ export function admissionChain(plugins: readonly AdmissionPlugin[], metrics: Adm
       try {
         for (const plugin of concernedBy(attributes).validating) {
           timer.next(plugin.name);
-          await plugin.validate(attributes, cluster);
+          const result = isIdle(plugin, cluster) ? undefined : plugin.validate(attributes, cluster);
+          if (result) await result;
         }
         isRejected = false;
       } finally {
@@ -99,6 +102,7 @@ export function admissionChain(plugins: readonly AdmissionPlugin[], metrics: Adm
       const reservations: Reservation[] = [];
       try {
         for (const plugin of concernedBy(attributes).reserving) {
+          if (isIdle(plugin, cluster)) continue;
           const reservation = await plugin.reserve(attributes, after, cluster);
           if (reservation) reservations.push(reservation);
         }
@@ -111,12 +115,16 @@ export function admissionChain(plugins: readonly AdmissionPlugin[], metrics: Adm
   };
 }
 
+function isIdle({ configuredBy }: AdmissionPlugin, cluster: ClusterReader): boolean {
+  return configuredBy !== undefined && cluster.hasNone(configuredBy);
+}
+
 function concernedAmong(plugins: readonly AdmissionPlugin[]): (resource: GroupResource) => Concerned {
   const byResource = new Map<string, Concerned>();
   return (resource) => {
     const name = qualifiedName(resource);
-    const known = byResource.get(name) ?? concerned(plugins, name);
-    byResource.set(name, known);
+    let known = byResource.get(name);
+    if (!known) byResource.set(name, (known = concerned(plugins, name)));
     return known;
   };
 }

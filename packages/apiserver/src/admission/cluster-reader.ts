@@ -33,18 +33,22 @@ interface Reading {
   readonly versions: readonly Version[];
 }
 
+const anyOne: Look = (cache) => cache.list('', () => true, { limit: 1 });
+
 export function clusterReaders(
   cacheOf: (target: Pick<Target, 'kind'>) => KindCache,
   freshness: Freshness,
 ): ClusterReaders {
   const written = new Map<Resource, number>();
 
+  const lastWrite = ({ resource }: Kind): number => written.get(resource) ?? 0;
+  const isCurrent = (cache: KindCache, kind: Kind): boolean => cache.isReady && cache.revision >= lastWrite(kind);
+
   /** Resolves with the cache once it includes this server's own writes. */
   const current = async (kind: Kind, signal: AbortSignal): Promise<KindCache> => {
     const cache = cacheOf({ kind });
-    const wanted = written.get(kind.resource) ?? 0;
     // A request that has ended must not be decided from an incomplete cache.
-    if ((!cache.isReady || cache.revision < wanted) && !(await cache.reached(wanted, signal))) signal.throwIfAborted();
+    if (!isCurrent(cache, kind) && !(await cache.reached(lastWrite(kind), signal))) signal.throwIfAborted();
     return cache;
   };
 
@@ -55,6 +59,7 @@ export function clusterReaders(
     return cache;
   };
 
+  /** @param readings collects what a first decision has read. Only such a decision may take a kind for empty without waiting. */
   const readerOf = (cacheFor: (kind: Kind) => Promise<KindCache>, readings?: Reading[]): ClusterReader => {
     const read = async <T extends KubeObject>(kind: Kind, look: Look): Promise<readonly T[]> => {
       const versions = look(await cacheFor(kind));
@@ -76,6 +81,12 @@ export function clusterReaders(
         return read<T>(kind, (cache) =>
           cache.size === 0 ? [] : cache.list(collectionPrefix({ kind, namespace }), () => true),
         );
+      },
+      hasNone(kind) {
+        const cache = cacheOf({ kind });
+        if (!readings || cache.size > 0 || !isCurrent(cache, kind)) return false;
+        readings.push({ kind, look: anyOne, versions: [] });
+        return true;
       },
     };
   };

@@ -56,7 +56,7 @@ export interface AdmissionAttributes {
   /** The object that is stored now; undefined when the request makes a new object. */
   readonly current: KubeObject | undefined;
   /** The state of the two rounds of mutating plugins; undefined for all other plugins. */
-  readonly repeats?: Repeats;
+  readonly repeats?: Repeats | undefined;
   /** Adds a `Warning` header to the response. */
   readonly warn: (text: string) => void;
   /** Adds an annotation to the request's event in the audit log. */
@@ -82,6 +82,8 @@ export interface ClusterReader {
   get<T extends KubeObject>(kind: Kind<T>, name: string, namespace?: string): Promise<T | undefined>;
   /** @param namespace empty: all of them. */
   list<T extends KubeObject>(kind: Kind<T>, namespace?: string): Promise<readonly T[]>;
+  /** True if it is known without waiting that `list` would find nothing in any namespace. */
+  hasNone(kind: Kind): boolean;
 }
 
 /**
@@ -107,6 +109,8 @@ export interface AdmissionPlugin {
   readonly name: string;
   /** The resources that the plugin is asked about, such as `pods` and `ingresses.networking.k8s.io`. Default: all. */
   readonly resources?: readonly string[];
+  /** The plugin has nothing to do, and is skipped, while there is no object of this kind. */
+  readonly configuredBy?: Kind | undefined;
   /** Whether the plugin is asked about orders too. Default: only about objects that are stored. */
   readonly seesOrders?: boolean;
   /** Whether the plugin is asked about the pod that a binding writes. Default: no, because the binding was admitted as an order. */

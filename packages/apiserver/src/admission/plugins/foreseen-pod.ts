@@ -36,6 +36,7 @@ function readerOf(objects: readonly KubeObject[]): ClusterReader {
     objects.filter((one): one is T => one.kind === kind && (namespace === '' || one.metadata.namespace === namespace));
   return {
     list: (kind, namespace) => Promise.resolve(list(kind, namespace)),
+    hasNone: (kind) => list(kind).length === 0,
     get: (kind, name, namespace) =>
       Promise.resolve(list(kind, namespace).findLast(({ metadata }) => metadata.name === name)),
   };

@@ -27,6 +27,7 @@ interface Amounts {
 
 export const limitRanger: AdmissionPlugin = {
   name: 'LimitRanger',
+  configuredBy: limitRanges,
   resources: ['pods', 'persistentvolumeclaims'],
   async mutate(attributes, cluster) {
     const { object, resource, namespace } = attributes;

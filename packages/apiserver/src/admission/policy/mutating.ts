@@ -90,6 +90,7 @@ async function changedByPolicy(invocation: Changing, param: KubeObject | undefin
 export function mutatingPolicies(allows: Allows, registry: () => KindRegistry): AdmissionPlugin {
   return {
     name: 'MutatingAdmissionPolicy',
+    configuredBy: policyKinds.policies,
     seesOrders: true,
     runsUserRules: true,
     async mutate(attributes, cluster) {

@@ -130,6 +130,7 @@ export function validatingPolicies(allows: Allows, registry: () => KindRegistry)
 
   return {
     name: 'ValidatingAdmissionPolicy',
+    configuredBy: kinds.policies,
     seesOrders: true,
     async validate(attributes, cluster) {
       const denials: ApiError[] = [];

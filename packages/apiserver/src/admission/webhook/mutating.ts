@@ -48,6 +48,7 @@ export function mutatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admiss
 
   return {
     name: 'MutatingAdmissionWebhook',
+    configuredBy: mutatingWebhookConfigurations,
     seesOrders: true,
     runsUserRules: true,
     async mutate(attributes, cluster) {

@@ -31,6 +31,7 @@ export function validatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admi
 
   return {
     name: 'ValidatingAdmissionWebhook',
+    configuredBy: validatingWebhookConfigurations,
     seesOrders: true,
     async validate(attributes, cluster) {
       const configured = await configuredWebhooks(validatingWebhookConfigurations, cluster);

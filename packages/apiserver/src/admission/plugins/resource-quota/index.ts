@@ -76,6 +76,8 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
 
   return {
     name: 'ResourceQuota',
+    // A limited resource is refused where it has no quota.
+    configuredBy: limited.length === 0 ? resourceQuotas : undefined,
     async reserve(attributes, after, cluster) {
       const { kind, namespace, current } = attributes;
       if (namespace === '' || !isCounted(kind.resource)) return undefined;
