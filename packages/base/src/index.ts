@@ -6,7 +6,7 @@ export { type EndStep, allEnded, endAfter, endAll } from './async/end-all.ts';
 export { type Running, type TaskGroup, createTaskGroup } from './async/task-group.ts';
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
-export { type BoundedMap, createBoundedMap } from './cache/bounded-map.ts';
+export { type BoundedMap, createBoundedMap, memoized } from './cache/bounded-map.ts';
 export { type TtlCache, type TtlCacheOptions, createTtlCache } from './cache/ttl-cache.ts';
 export {
   type BooleanOption,

@@ -10,6 +10,7 @@
  * Both rules are compares, so they hold on every API server, and also when the write would change nothing.
  */
 import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
+import { memoized } from '@flotilla/base';
 import { type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import { controllerAccounts, controllerManager } from '../authorization/bootstrap/bindings.ts';
 import { type Requester, electionIdentity } from '../request/user.ts';
@@ -36,18 +37,37 @@ export function fenceGuards(requester: Requester, fence: Fence | undefined, writ
   return requester.impersonator ? [own, campaignsNowhere(requester.user.name, write)] : [own];
 }
 
-function leads(identity: string, { key, createRevision }: Fence, { resource, name }: FencedWrite): Guard {
+/** The keys of a fence, encoded once for all writes of its term. */
+const candidateAt = memoized(64, (key: string) => {
   const candidate = parseCandidateKey(key);
   if (!candidate) throw badRequest(`the fence's key ${JSON.stringify(key)} is not the key of a candidate`);
-  const ownerKey = leaseOwnerKey(candidate.lease);
-  const candidates = prefixRange(electionPrefix(candidate.name));
+  const ownerKey = Buffer.from(leaseOwnerKey(candidate.lease));
+  const candidates = prefixRange(Buffer.from(electionPrefix(candidate.name)));
+  const probes: Guard['probes'] = [
+    { sortTarget: 'create', sortOrder: 'ascend', limit: 1, ...candidates },
+    { key: ownerKey },
+  ];
+  return { name: candidate.name, key: Buffer.from(key), ownerKey, candidates, probes };
+});
+
+const noCampaigns = memoized(64, (identity: string): Pick<Guard, 'compares' | 'probes'> => {
+  const campaigns = prefixRange(Buffer.from(campaignsPrefix(identity)));
+  return {
+    compares: [{ ...campaigns, target: 'createRevision', result: 'equal', operand: 0 }],
+    probes: [{ ...campaigns, limit: 1, keysOnly: true }],
+  };
+});
+
+function leads(identity: string, { key, createRevision }: Fence, { resource, name }: FencedWrite): Guard {
+  const candidate = candidateAt(key);
+  const { ownerKey, candidates, probes } = candidate;
   return {
     compares: [
-      { key, target: 'createRevision', result: 'equal', operand: createRevision },
+      { key: candidate.key, target: 'createRevision', result: 'equal', operand: createRevision },
       { target: 'createRevision', result: 'greater', operand: createRevision - 1, ...candidates },
       { key: ownerKey, target: 'value', result: 'equal', operand: identity },
     ],
-    probes: [{ sortTarget: 'create', sortOrder: 'ascend', limit: 1, ...candidates }, { key: ownerKey }],
+    probes,
     verdict([candidatesFound, ownerFound]) {
       const leader = candidatesFound?.[0];
       const holds = leader?.createRevision === createRevision && textOf(leader.key) === key;
@@ -58,10 +78,10 @@ function leads(identity: string, { key, createRevision }: Fence, { resource, nam
 }
 
 function campaignsNowhere(identity: string, { resource, name }: FencedWrite): Guard {
-  const campaigns = prefixRange(campaignsPrefix(identity));
+  const { compares, probes } = noCampaigns(identity);
   return {
-    compares: [{ ...campaigns, target: 'createRevision', result: 'equal', operand: 0 }],
-    probes: [{ ...campaigns, limit: 1, keysOnly: true }],
+    compares,
+    probes,
     verdict([found]) {
       const campaign: KeyValue | undefined = found?.[0];
       if (!campaign) return 'held';

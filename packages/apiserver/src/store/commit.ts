@@ -16,8 +16,8 @@ import type { Guard } from './guard.ts';
 
 export interface Write {
   readonly key: string;
-  /** The mod revision that the object must still have; 0: it must not exist; undefined: the guards alone decide. */
-  readonly expected: number | undefined;
+  /** The mod revision that the object must still have; 0: it must not exist. */
+  readonly expected: number;
   readonly guards: readonly Guard[];
   /** Empty for a write that changes nothing: the guards must hold all the same. */
   readonly operations: readonly Operation[];
@@ -34,31 +34,42 @@ const attemptsMax = 5;
 /**
  * Commits a write. A transaction with an unknown outcome is sent again; its compare lets it happen at most once. If the
  * retry fails and the object is exactly what this write stores, the write counts as done by an earlier attempt.
+ *
+ * Guards seldom fail, and their probes would be a third of what the store decodes. So they are sent only in a second
+ * attempt, if the first has failed although the object was unchanged.
  * @throws ApiError when a guard rejects the write; OperatingError when the store could not be asked.
  */
 export async function commit(client: EtcdClient, write: Write, limits: CallLimits = {}): Promise<Outcome> {
-  const request = transactionOf(write);
-  for (let attempt = 1; ; attempt++) {
+  let hasProbes = false;
+  for (let unknownOutcomes = 0; ; hasProbes = true) {
     try {
-      const { header, succeeded, responses } = await client.kv.txn(request, limits);
+      const { header, succeeded, responses } = await client.kv.txn(transactionOf(write, { hasProbes }), limits);
       if (succeeded) return { type: 'done', revision: header.revision };
       const [object, ...found] = responses.map(keyValuesOf);
       const current = object?.[0];
-      if (attempt > 1 && isMadeBy(write, current))
+      if (unknownOutcomes > 0 && isMadeBy(write, current))
         return { type: 'done', revision: current?.modRevision ?? header.revision };
-      judge(write.guards, found);
+      if (hasProbes) judge(write.guards, found);
+      else if ((current?.modRevision ?? 0) === write.expected) continue;
       return { type: 'stale', current };
     } catch (error) {
-      if (codeOf(error) !== 'ETCD_UNKNOWN_OUTCOME' || attempt === attemptsMax || limits.signal?.aborted === true)
+      if (
+        codeOf(error) !== 'ETCD_UNKNOWN_OUTCOME' ||
+        ++unknownOutcomes === attemptsMax ||
+        limits.signal?.aborted === true
+      )
         throw error;
     }
   }
 }
 
-function transactionOf({ key, expected, guards, operations }: Write): TxnRequest {
-  const compare: Compare[] = guards.flatMap(({ compares }) => compares);
-  if (expected !== undefined) compare.push({ key, target: 'modRevision', result: 'equal', operand: expected });
-  const probes = guards.flatMap((guard) => guard.probes);
+function transactionOf(write: Write, { hasProbes }: { readonly hasProbes: boolean }): TxnRequest {
+  const { expected, guards, operations } = write;
+  const key = Buffer.from(write.key);
+  const compare: Compare[] = [];
+  for (const guard of guards) compare.push(...guard.compares);
+  compare.push({ key, target: 'modRevision', result: 'equal', operand: expected });
+  const probes = hasProbes ? guards.flatMap((guard) => guard.probes) : [];
   return {
     compare,
     success: operations,
