@@ -17,6 +17,7 @@ import type { Credentials } from '../authentication/credentials.ts';
 import { authorize } from '../authorization/authorize.ts';
 import type { Authorizer } from '../authorization/authorizer.ts';
 import type { FlowControl } from '../flow-control/flow-control.ts';
+import { gatherHeartbeats, isHeartbeat } from '../flow-control/heartbeats.ts';
 import { paceNodeRequest } from '../flow-control/pacing.ts';
 import type { Seat } from '../flow-control/seat.ts';
 import type { RequestInfo } from '../request/attributes.ts';
@@ -163,12 +164,13 @@ export class FilteredRequest<Info extends RequestInfo> {
 
   async #runUntilSeated(): Promise<Authorized<Info>> {
     const call = this.#call;
-    const caller = (this.#caller = await call.authenticate());
+    const caller = (this.#caller = call.certifiedCaller ?? (await call.authenticate()));
     const info = (this.#info = this.#resolver.resolve());
     const { audited } = this;
-    const user = await call.impersonate(caller);
+    const user = call.head.impersonation ? await call.impersonate(caller) : caller;
     const impersonator = user === caller ? undefined : caller;
     if (impersonator) audited?.impersonated(user);
+    if (isHeartbeat(info.attributes)) await gatherHeartbeats();
     if (!info.isLongRunning && info.width > 0 && !call.seat) await call.takeSeat(user, info);
     if (nodeNameOf(user) !== undefined) await paceNodeRequest();
     return { user, impersonator, info, audited };
