@@ -19,7 +19,7 @@ import type { WindowLimits } from './event-window.ts';
 import { type IndexedValues, IndexedWatchers, MultiMap, nodeNameField } from './indexes.ts';
 import { RecentEvents } from './recent-events.ts';
 import { SortedKeys } from './sorted-keys.ts';
-import type { StoreChange, StoreWatch, Subscriber } from './store-watch.ts';
+import { type StoreChange, type StoreWatch, type Subscriber, keyOf } from './store-watch.ts';
 import { type Draft, type Version, storedVersion } from './version.ts';
 import { type Bookmark, type QueueLimits, Watcher } from './watcher.ts';
 
@@ -85,7 +85,7 @@ export class KindCache implements Subscriber {
       logger,
       limits: window,
       prefix: resource.storagePrefix,
-      decode: (kv) => this.#decode(kv),
+      decode: (kv) => this.#decode(kv, keyOf(kv)),
     });
   }
 
@@ -289,19 +289,18 @@ export class KindCache implements Subscriber {
       }
       const last = page.kvs.at(-1);
       if (!page.more || !last) return { objects, revision };
-      key = `${Buffer.from(last.key).toString()}\0`;
+      key = `${keyOf(last)}\0`;
     }
   }
 
-  #presentVersion(kv: KeyValue): Version | undefined {
-    const version = this.#decode(kv);
-    if (version) this.#unreadable.delete(version.key);
-    else this.#unreadable.add(Buffer.from(kv.key).toString());
+  #presentVersion(kv: KeyValue, key = keyOf(kv)): Version | undefined {
+    const version = this.#decode(kv, key);
+    if (version) this.#unreadable.delete(key);
+    else this.#unreadable.add(key);
     return version;
   }
 
-  #decode({ key: keyBytes, value, modRevision: revision, isOutdated }: DecryptedKeyValue): Version | undefined {
-    const key = Buffer.from(keyBytes).toString();
+  #decode({ value, modRevision: revision, isOutdated }: DecryptedKeyValue, key: string): Version | undefined {
     try {
       const { resource } = this.#options;
       const draft = this.#drafts.get(key);
@@ -317,7 +316,7 @@ export class KindCache implements Subscriber {
   #apply({ type, key, revision, kv }: StoreChange): void {
     if (revision <= this.#loadRevision) return;
     const previous = this.#objects.get(key);
-    const current = type === 'put' ? this.#presentVersion(kv) : undefined;
+    const current = type === 'put' ? this.#presentVersion(kv, key) : undefined;
     this.#drafts.delete(key);
     if (type === 'delete') this.#unreadable.delete(key);
     if (!previous && !current) return;

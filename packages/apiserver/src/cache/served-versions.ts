@@ -75,17 +75,12 @@ export async function servedObject(kind: Kind, object: KubeObject): Promise<Kube
   return (await kind.conversion.served([object], kind))[0] ?? object;
 }
 
-/** Converts a written object to the storage version. */
-export async function objectToStore(kind: Kind, object: KubeObject): Promise<KubeObject> {
-  return kind.conversion ? kind.conversion.stored(object) : object;
-}
-
 /** A written custom resource as a reader will see it: a field that the write has cleared may have a default. */
 export async function reread(kind: Kind, stored: KubeObject): Promise<KubeObject> {
   return servedObject(kind, kind.conversion?.read(stored) ?? stored);
 }
 
 /** Runs synchronous code that needs conversions. */
-export async function withConversions<T>({ conversion }: Kind, compute: () => T): Promise<T> {
+export function withConversions<T>({ conversion }: Kind, compute: () => T): T | Promise<T> {
   return conversion ? conversion.during(compute) : compute();
 }

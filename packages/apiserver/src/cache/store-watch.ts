@@ -64,7 +64,7 @@ export function createStoreWatch(
     const bySubscriber = new Map<Subscriber, StoreChange[]>();
     let last = 0;
     for (const { type, kv } of batch.events) {
-      const change: StoreChange = { type, key: Buffer.from(kv.key).toString(), revision: kv.modRevision, kv };
+      const change: StoreChange = { type, key: keyOf(kv), revision: kv.modRevision, kv };
       last = Math.max(last, change.revision);
       for (const subscriber of subscribersOf(subscriptions, change.key)) {
         const changes = bySubscriber.get(subscriber);
@@ -139,6 +139,10 @@ export function createStoreWatch(
       }
     },
   };
+}
+
+export function keyOf({ key }: KeyValue): string {
+  return (Buffer.isBuffer(key) ? key : Buffer.from(key)).toString();
 }
 
 /** The subscribers of all prefixes of a key: prefixes end in a slash, so each slash is looked up once. */

@@ -78,7 +78,8 @@ function versionOfValue(
 ): Version {
   const bytes = bytesWithRevision(value, object, revision);
   if (!bytes) return versionOf(resource, key, object, revision);
-  return { key, revision, ...selectedOf(resource, object), bytes };
+  const { apiVersion, labels, fields } = selectedOf(resource, object);
+  return { key, revision, apiVersion, labels, fields, bytes };
 }
 
 /** An object on its way into the store. Its JSON is written once, for the store, the cache and the answer, and nobody parses it. */
@@ -139,7 +140,7 @@ function contentOf(resource: Resource, object: KubeObject): Omit<Version, 'key' 
 
 function selectedOf(resource: Resource, object: KubeObject): Pick<Version, 'apiVersion' | 'labels' | 'fields'> {
   const fields: Record<string, string> = {};
-  for (const [label, value] of Object.entries(resource.fieldSelectors)) fields[label] = value(object);
+  for (const label in resource.fieldSelectors) fields[label] = resource.fieldSelectors[label]?.(object) ?? '';
   const { apiVersion, metadata } = object;
   return { apiVersion, labels: metadata.labels ?? noLabels, fields };
 }
@@ -186,8 +187,10 @@ export function encodeStored(object: KubeObject): Buffer {
 }
 
 function withoutRevision(object: KubeObject): KubeObject {
-  const { resourceVersion: _, ...metadata } = object.metadata;
-  return { ...object, metadata };
+  const { metadata } = object;
+  return metadata.resourceVersion === undefined
+    ? object
+    : { ...object, metadata: { ...metadata, resourceVersion: undefined } };
 }
 
 /** The last state of an object at the revision of its deletion, or of the write by which it left a selection. */

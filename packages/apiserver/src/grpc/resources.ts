@@ -147,8 +147,10 @@ async function serve<Response>(
 
 async function get({ dispatch }: ResourcesService, message: flotilla.v1.GetRequest, call: ResourceCall): ObjectResult {
   const { target, subresource } = call.info;
-  const response = objectResponse(await dispatch.get(target, subresource, message.resource_version, call), call);
-  return { response, bytes: response.object?.length };
+  const found = await dispatch.get(target, subresource, message.resource_version, call);
+  call.audited?.answered(found.object);
+  const object = found.json ?? Buffer.from(JSON.stringify(found.object()));
+  return { response: { object }, bytes: object.length };
 }
 
 async function list(
@@ -323,6 +325,7 @@ function writeContext(message: WriteMessage, { user, impersonator, signal, audit
     // Warnings are for people, and gRPC is for components. So the body is not checked for warnings.
     fieldValidation: fieldValidation === 'Warn' ? 'Ignore' : fieldValidation,
     warn: () => undefined,
+    isQuiet: true,
     annotate: audited?.annotate,
   };
 }

@@ -18,17 +18,27 @@ import { jsonOfYaml } from './yaml.ts';
 const bodyMaxBytes = 3 * 1024 * 1024;
 
 /** @throws ApiError RequestEntityTooLarge; what is left of the body is then not read. */
-export async function readBody(request: HttpRequest): Promise<Buffer> {
-  const tooLarge = (): Error => requestEntityTooLarge(`limit is ${bodyMaxBytes}`);
-  if (Number(request.headers['content-length'] ?? 0) > bodyMaxBytes) throw tooLarge();
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > bodyMaxBytes) throw tooLarge();
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+export function readBody(request: HttpRequest): Promise<Buffer> {
+  // Events cost a fraction of a stream's async iterator.
+  return new Promise((resolve, reject) => {
+    const tooLarge = (): void => reject(requestEntityTooLarge(`limit is ${bodyMaxBytes}`));
+    if (Number(request.headers['content-length'] ?? 0) > bodyMaxBytes) return tooLarge();
+    const chunks: Buffer[] = [];
+    let size = 0;
+    const take = (chunk: Buffer): void => {
+      size += chunk.length;
+      if (size <= bodyMaxBytes) return void chunks.push(chunk);
+      request.off('data', take).pause();
+      tooLarge();
+    };
+    const closed = (): void => {
+      if (!request.readableEnded) reject(badRequest('the client closed the request before the end of its body'));
+    };
+    if (request.readableEnded) return resolve(Buffer.alloc(0));
+    if (request.destroyed) return closed();
+    request.on('data', take).on('error', closed).on('close', closed);
+    request.on('end', () => resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks, size)));
+  });
 }
 
 /**

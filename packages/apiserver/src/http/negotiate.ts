@@ -37,8 +37,11 @@ export function isJson({ type }: MediaType): boolean {
   return type === json.contentType || type === 'application/*' || type === '*/*';
 }
 
+const plainJson: Negotiated = { shape: 'object', format: json };
+
 /** Chooses the format that the client prefers among those that can be made. @throws ApiError NotAcceptable when there is none. */
 export function negotiate(header: string | undefined, kind: Kind): Negotiated {
+  if (header === undefined || header === json.contentType) return plainJson;
   for (const accepted of parseAccept(header)) {
     const format = formatOf(accepted);
     const shape = shapeOf(accepted);

@@ -19,8 +19,9 @@ export interface Rendering extends Negotiated {
 }
 
 /** An object of the rendering's kind. @param bytes its JSON, where it is at hand. */
-export function renderObject(rendering: Rendering, object: KubeObject, bytes?: Buffer): Body {
+export function renderObject(rendering: Rendering, objectOf: () => KubeObject, bytes?: Buffer): Body {
   if (bytes && rendering.shape === 'object' && rendering.format === json) return bytes;
+  const object = objectOf();
   const { resourceVersion } = object.metadata;
   return rendering.format.encode(shaped(rendering, object, { resourceVersion }, true));
 }

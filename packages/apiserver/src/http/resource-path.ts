@@ -45,6 +45,7 @@ export function parseResourcePath(kinds: KindRegistry, path: string): ResourcePa
 }
 
 export function decodePart(part: string): string {
+  if (!part.includes('%')) return part;
   try {
     return decodeURIComponent(part);
   } catch {

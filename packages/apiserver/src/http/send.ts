@@ -12,8 +12,6 @@ const pieceBytes = 256 * 1024;
 /** Time in which a client has to take a piece, milliseconds. */
 const unreadMaxMs = 60_000;
 
-const security = { 'x-content-type-options': 'nosniff', 'cache-control': 'no-cache, private' };
-
 /** Resolves when the answer has left, or its client has gone. */
 export async function sendWhole(
   request: HttpRequest,
@@ -21,14 +19,11 @@ export async function sendWhole(
   { code, headers, body }: Answer,
   clock: Clock,
 ): Promise<void> {
+  const head = headOf(headers);
+  if (code !== 304) head['content-length'] = String(sizeOf(body));
   // A body that was not read to its end leaves the connection unusable.
-  const closing = request.complete ? {} : { connection: 'close' };
-  response.writeHead(code, {
-    ...security,
-    ...mutable(headers),
-    ...(code === 304 ? {} : { 'content-length': sizeOf(body) }),
-    ...closing,
-  });
+  if (!request.complete) head['connection'] = 'close';
+  response.writeHead(code, head);
   const taken = waiter(response, clock);
   let last: Buffer | string | undefined;
   for (const piece of request.method === 'HEAD' || code === 304 ? [] : piecesOf(body)) {
@@ -45,7 +40,7 @@ export async function sendStream(
   { code, headers, chunks }: StreamAnswer,
   { signal, clock }: { readonly signal: AbortSignal; readonly clock: Clock },
 ): Promise<void> {
-  response.writeHead(code, { ...security, ...mutable(headers) });
+  response.writeHead(code, headOf(headers));
   response.flushHeaders();
   const taken = waiter(response, clock);
   for await (const pieces of chunks) {
@@ -73,8 +68,8 @@ export function ownBytes(body: Body): number {
 }
 
 export function sizeOf(body: Body): number {
-  if (typeof body === 'string') return Buffer.byteLength(body);
-  return partsOf(body).reduce((sum, { length }) => sum + length, 0);
+  if (typeof body === 'string' || Buffer.isBuffer(body)) return Buffer.byteLength(body);
+  return body.reduce((sum, { length }) => sum + length, 0);
 }
 
 export function bytesOf(body: Body): Buffer {
@@ -87,11 +82,13 @@ function partsOf(body: Body): readonly Buffer[] {
   return Buffer.isBuffer(body) ? [body] : body;
 }
 
-function* piecesOf(body: Body): Generator<Buffer | string, void> {
-  if (typeof body === 'string' && body.length < pieceBytes) {
-    if (body !== '') yield body;
-    return;
-  }
+function piecesOf(body: Body): Iterable<Buffer | string> {
+  const isOnePiece = (typeof body === 'string' || Buffer.isBuffer(body)) && body.length < pieceBytes;
+  if (!isOnePiece) return slicesOf(body);
+  return body.length === 0 ? [] : [body];
+}
+
+function* slicesOf(body: Body): Generator<Buffer, void> {
   let parts: Buffer[] = [];
   let size = 0;
   for (const part of partsOf(body)) {
@@ -108,10 +105,13 @@ function* piecesOf(body: Body): Generator<Buffer | string, void> {
   if (size > 0) yield Buffer.concat(parts);
 }
 
-function mutable(headers: Headers): Record<string, string | string[]> {
-  return Object.fromEntries(
-    Object.entries(headers).map(([name, value]) => [name, typeof value === 'string' ? value : [...value]]),
-  );
+function headOf(headers: Headers): Record<string, string | string[]> {
+  const head: Record<string, string | string[]> = {
+    'x-content-type-options': 'nosniff',
+    'cache-control': 'no-cache, private',
+  };
+  for (const [name, value] of Object.entries(headers)) head[name] = typeof value === 'string' ? value : [...value];
+  return head;
 }
 
 /** Waits for an event, or for the end of the connection, which comes by itself after a while. */
@@ -136,9 +136,12 @@ const minBytes = 128 * 1024;
 const compress = promisify(gzip);
 
 /** Compresses large answers for clients that accept it, as kube-apiserver does. */
-export async function compressed({ headers }: HttpRequest, answer: Answer): Promise<Answer> {
-  const accepts = /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '');
-  if (!accepts || answer.code !== 200 || sizeOf(answer.body) < minBytes) return answer;
+export function compressed({ headers }: HttpRequest, answer: Answer): Answer | Promise<Answer> {
+  if (answer.code !== 200 || sizeOf(answer.body) < minBytes) return answer;
+  return /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '') ? gzipped(answer) : answer;
+}
+
+async function gzipped(answer: Answer): Promise<Answer> {
   const body = await compress(bytesOf(answer.body), { level: 1 });
   const vary = [answer.headers['vary'] ?? [], 'Accept-Encoding'].flat().join(', ');
   return { ...answer, headers: { ...answer.headers, 'content-encoding': 'gzip', vary }, body };

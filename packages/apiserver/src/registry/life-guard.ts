@@ -44,7 +44,7 @@ export function lifeOf({ client, resource, cache, key, check }: Holder): Life {
   let known: StoredObject | undefined;
   return {
     async guard(target, signal) {
-      await cache.ready();
+      if (!cache.isReady) await cache.ready();
       known ??= cachedHolder(cache, key);
       if (!known || known.object.metadata.deletionTimestamp !== undefined) {
         known = await readStored(client, resource, key, signal);
@@ -84,8 +84,11 @@ const namespaceResource = { group: '', resource: 'namespaces' };
 
 /** Rejects to create objects in a namespace that is absent or terminating. */
 export function namespaceLife(namespaces: Omit<Holder, 'key' | 'check'>, namespace: string): Life {
+  const { client, resource, cache } = namespaces;
   return lifeOf({
-    ...namespaces,
+    client,
+    resource,
+    cache,
     key: `/registry/namespaces/${namespace}`,
     check: (stored, target) => checkAlive(stored, namespace, target),
   });

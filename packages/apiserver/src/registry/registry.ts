@@ -24,7 +24,7 @@ import type { AdmissionAttributes, ShownType } from '../admission/plugin.ts';
 import { clusterReaders } from '../admission/cluster-reader.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
 import type { KindCaches } from '../cache/kind-caches.ts';
-import { parseVersion } from '../cache/version.ts';
+import { type Version, parseVersion, storedVersion } from '../cache/version.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 import { type Holder, definitionLife, namespaceLife } from './life-guard.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
@@ -35,7 +35,7 @@ import { type RequestContext, type Write, type WriteContext } from './request.ts
 import { collectionPrefix, objectKey } from '../store/keys.ts';
 import { servedObject } from '../cache/served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
-import { readCached, readStored } from '../cache/stored-object.ts';
+import { readCached } from '../cache/stored-object.ts';
 import { type Transacted, transact } from './transact.ts';
 import { watchObjects } from './watch.ts';
 import {
@@ -76,6 +76,8 @@ export interface Registry {
   countUnreadable(target: Target): number;
   /** @param subresource empty for the object itself, or a part of it. */
   get(target: Target, subresource: string, resourceVersion: string, context: RequestContext): Promise<KubeObject>;
+  /** Like `get`, but returns the object as it is stored, and does not parse it. */
+  version(target: Target, resourceVersion: string, context: RequestContext): Promise<Version>;
   list(target: Target, options: ListOptions, context: RequestContext): Promise<ListResult>;
   watch(target: Target, options: WatchOptions, context: RequestContext): Promise<AsyncIterable<readonly WatchOutput[]>>;
   write(write: Write, context: WriteContext): Promise<Written>;
@@ -170,25 +172,27 @@ export function createRegistry(options: RegistryOptions): Registry {
     countUnreadable: (target) =>
       servesVerb(target.kind, '', 'watch') ? cacheOf(target).countUnreadable(collectionPrefix(target)) : 0,
 
-    async get(target, subresource, resourceVersion, { signal }) {
+    async get(target, subresource, resourceVersion, context) {
       const part = servedPart(target.kind, subresource);
       if (!part) throw methodNotAllowed(resourceOf(target), 'get');
+      const version = await registry.version(target, resourceVersion, context);
+      return part.view(await servedObject(target.kind, parseVersion(version)));
+    },
+
+    async version(target, resourceVersion, { signal }) {
       const revision = parseResourceVersion(resourceVersion);
       const key = objectKey(target);
       const cache = cacheOf(target);
-      // Concurrent requests share one read of the store's revision.
-      if (revision === undefined && !(cache.isReady && (await freshness.newest(cache, signal)))) {
-        const stored = await readStored(client, cachedResource(target.kind.resource), key, signal);
-        if (stored) return part.view(await servedObject(target.kind, stored.object));
-        throw notFound(resourceOf(target), target.name);
-      }
       if (revision === 0) await cache.ready();
       else if (revision !== undefined) await freshness.notOlderThan(cache, revision, signal);
-      const version = cache.get(key);
-      if (version) return part.view(await servedObject(target.kind, parseVersion(version)));
-      // Reading it from the store tells what is wrong with it.
-      if (cache.isUnreadable(key)) await readStored(client, cachedResource(target.kind.resource), key, signal);
-      throw notFound(resourceOf(target), target.name);
+      // Concurrent requests share one read of the store's revision.
+      const isCached = revision !== undefined || (cache.isReady && (await freshness.newest(cache, signal)));
+      const version = isCached ? cache.get(key) : undefined;
+      if (version) return version;
+      // Reading an unreadable value from the store tells what is wrong with it.
+      const [kv] = isCached && !cache.isUnreadable(key) ? [] : (await client.kv.range({ key }, { signal })).kvs;
+      if (!kv) throw notFound(resourceOf(target), target.name);
+      return storedVersion(cachedResource(target.kind.resource), key, kv.value, kv.modRevision);
     },
 
     async list(target, listOptions, context) {

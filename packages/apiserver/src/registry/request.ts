@@ -26,6 +26,8 @@ export interface WriteContext extends RequestContext {
   readonly isConsequence?: boolean;
   /** Adds a `Warning` header to the response. */
   readonly warn: (text: string) => void;
+  /** As in `WriteRequest`. */
+  readonly isQuiet?: boolean;
   /** Adds an annotation to the request's audit event; absent when the request is not audited. */
   readonly annotate?: ((key: string, text: string) => void) | undefined;
 }

@@ -11,9 +11,9 @@ import { fenceGuards } from '../elections/fence.ts';
 import { commit } from '../store/commit.ts';
 import type { Guard } from '../store/guard.ts';
 import { type WriteContext } from './request.ts';
-import { objectKey } from '../store/keys.ts';
+import { collectionPrefix, objectKey } from '../store/keys.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
-import { objectToStore, reread, servedObject } from '../cache/served-versions.ts';
+import { reread, servedObject } from '../cache/served-versions.ts';
 import { type StoredObject, readStored, storedObject } from '../cache/stored-object.ts';
 
 /** The effect of a write on the stored object. */
@@ -67,7 +67,7 @@ export async function transact(target: Target, context: WriteContext, attempt: A
   for (let attempts = 0; attempts < attemptsMax; attempts++) {
     let change: Change;
     try {
-      change = await compute(current && (await servedObject(kind, current.object)));
+      change = await compute(current && (kind.conversion ? await servedObject(kind, current.object) : current.object));
     } catch (error) {
       if (isNewest || current === undefined) throw error;
       current = await read();
@@ -77,7 +77,7 @@ export async function transact(target: Target, context: WriteContext, attempt: A
     let written: number | undefined;
     let draft: Draft | undefined;
     try {
-      const stored = { ...change, object: await objectToStore(kind, change.object) };
+      const stored = kind.conversion ? { ...change, object: await kind.conversion.stored(change.object) } : change;
       const isChange = changes(stored, current);
       if (current?.isOutdated === undefined && kind.conversion && !isChange) {
         // Only the store can show that there is nothing to do: the stored value may be in an old format.
@@ -85,7 +85,7 @@ export async function transact(target: Target, context: WriteContext, attempt: A
         isNewest = true;
         continue;
       }
-      const key = objectKey({ ...target, name: stored.object.metadata.name });
+      const key = collectionPrefix(target) + stored.object.metadata.name;
       // A dry run is the same transaction without its effects.
       const hasEffect = isChange && !context.dryRun;
       draft = hasEffect && stored.type === 'put' ? draftOf(resource, key, stored.object) : undefined;
@@ -97,7 +97,9 @@ export async function transact(target: Target, context: WriteContext, attempt: A
         if (hasEffect) written = outcome.revision;
         const left = kind.conversion ? { ...change, object: await reread(kind, stored.object) } : change;
         const json = kind.conversion ? undefined : draft?.at(outcome.revision).bytes;
-        return { json, ...transacted(left, current, outcome.revision, written) };
+        const at = written ?? current?.revision;
+        const object = at === undefined ? left.object : withRevision(left.object, at);
+        return { type: left.type, object, revision: outcome.revision, json };
       }
       current = outcome.current && storedObject(resource, outcome.current);
     } finally {
@@ -124,15 +126,4 @@ function guardsOf(target: Target, { object, guards = [] }: Change, context: Writ
 /** @param draft undefined for a deletion. */
 function operationsOf(key: string, { lease = 0n, operations = [] }: Change, draft: Draft | undefined): Operation[] {
   return [draft ? { type: 'put', key, value: draft.value, lease } : { type: 'deleteRange', key }, ...operations];
-}
-
-/** @param written the revision at which the change was written; undefined when there was nothing to write. */
-function transacted(
-  { type, object }: Change,
-  current: StoredObject | undefined,
-  revision: number,
-  written: number | undefined,
-): Transacted {
-  if (written !== undefined) return { type, object: withRevision(object, written), revision };
-  return { type, object: current ? withRevision(object, current.revision) : object, revision };
 }

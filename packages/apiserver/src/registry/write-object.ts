@@ -6,6 +6,7 @@ import {
   type Resource,
   type Settled,
   type Target,
+  type WriteRequest,
   generateNameConflict,
   isReason,
   objectWrite,
@@ -55,8 +56,7 @@ const drawnNamesMax = 8;
  * @throws ApiError AlreadyExists, NotFound, Conflict, Invalid, LeaderFenced, or whatever admission throws.
  */
 export async function writeObject(sources: WriteSources, write: Write, context: WriteContext): Promise<Written> {
-  const { fieldValidation, warn } = context;
-  const rules = objectWrite({ ...write, fieldValidation, warn }, sources);
+  const rules = objectWrite(writeRequest(write, context), sources);
   for (let tries = 1; ; tries++) {
     try {
       const { object, json, isNew } = await written(sources, write, rules, context);
@@ -69,6 +69,24 @@ export async function writeObject(sources: WriteSources, write: Write, context: 
       }
     }
   }
+}
+
+/** Spelled out: a spread with further fields is among the slowest things that V8 does. */
+function writeRequest(write: Write, { fieldValidation, warn, isQuiet }: WriteContext): WriteRequest {
+  const { operation, target, subresource, body, decoded, contentType, fieldManager, force } = write;
+  return {
+    operation,
+    target,
+    subresource,
+    body,
+    decoded,
+    contentType,
+    fieldManager,
+    force,
+    fieldValidation,
+    warn,
+    isQuiet,
+  };
 }
 
 async function written(
@@ -88,10 +106,10 @@ async function written(
     client,
     cache,
     known: isCreation ? 'nothing' : readCached(cache, objectKey(target)),
-    async compute(stored) {
+    compute(stored) {
       isNew = stored === undefined;
       // Nothing may fail between this and the transaction: reservations wait for its end.
-      return admitted(sources, { lives, ...write }, rules, stored, context);
+      return admitted(sources, { target, operation, subresource, lives }, rules, stored, context);
     },
   });
   sources.clusterReaders.wrote(target.kind.resource, revision);
@@ -101,22 +119,29 @@ async function written(
 /** Computes the object that the request wants, admits it, and completes it with allocated values. */
 async function admitted(
   { admission, behaviorOf, clusterReaders }: WriteSources,
-  { target, operation, subresource, lives }: Write & { readonly lives: readonly Life[] },
+  {
+    target,
+    operation,
+    subresource,
+    lives,
+  }: Pick<Write, 'target' | 'operation' | 'subresource'> & { readonly lives: readonly Life[] },
   rules: ObjectWrite,
   stored: KubeObject | undefined,
   context: WriteContext,
 ): Promise<Change> {
   const { signal } = context;
-  const request = { operation: operation === 'create' || !stored ? 'CREATE' : 'UPDATE', subresource } as const;
-  const attributesOf = (object: KubeObject): AdmissionAttributes => ({
+  const request: AdmittedRequest = {
+    operation: operation === 'create' || !stored ? 'CREATE' : 'UPDATE',
+    subresource,
     isCreatedByUpdate: !stored && operation !== 'create',
-    ...admissionAttributes(request, { target, object, current: stored }, context),
-  });
+  };
+  const attributesOf = (object: KubeObject): AdmissionAttributes =>
+    admissionAttributes(request, { target, object, current: stored }, context);
   if (stored && request.operation === 'UPDATE') admission.screen(attributesOf(stored));
   const wanted = await withConversions(target.kind, () => rules.propose(stored));
   const guards: Guard[] = [];
-  const created = { ...target, name: wanted.metadata.name };
-  if (!stored) for (const life of lives) guards.push(await life.guard(created, signal));
+  if (!stored)
+    for (const life of lives) guards.push(await life.guard({ ...target, name: wanted.metadata.name }, signal));
   const behavior = behaviorOf(target.kind.resource);
   const settled = (proposed: KubeObject): Settled => {
     try {
@@ -138,16 +163,22 @@ async function admitted(
     const lease = await behavior.lease();
     const plan = await behavior.plan(object, stored, signal);
     const reservations = await admission.reserve(attributes, plan.object, cluster);
-    const change = { type, lease, ...plan, object: storedIfUnchanged(plan.object, stored) };
-    return withReservations({ ...change, guards: [...guards, ...(plan.guards ?? [])] }, reservations);
+    const change: Change = {
+      type,
+      lease,
+      object: storedIfUnchanged(plan.object, stored),
+      guards: guards.concat(plan.guards),
+      operations: plan.operations,
+    };
+    return withReservations(change, reservations);
   });
 }
 
 /** The operation and subresource that admission sees. A deletion may follow from a request other than DELETE. */
-export type AdmittedRequest = Pick<AdmissionAttributes, 'operation' | 'subresource'>;
+export type AdmittedRequest = Pick<AdmissionAttributes, 'operation' | 'subresource' | 'isCreatedByUpdate'>;
 
 export function admissionAttributes(
-  { operation, subresource }: AdmittedRequest,
+  { operation, subresource, isCreatedByUpdate = false }: AdmittedRequest,
   { target, object, current }: { readonly target: Target } & Pick<AdmissionAttributes, 'object' | 'current'>,
   { user, dryRun, options, isConsequence, warn, annotate }: WriteContext,
 ): AdmissionAttributes {
@@ -155,6 +186,7 @@ export function admissionAttributes(
     subject: { type: isConsequence === true ? 'consequence' : 'write' },
     user,
     operation,
+    isCreatedByUpdate,
     options,
     kind: target.kind,
     resource: resourceOf(target),
@@ -164,6 +196,7 @@ export function admissionAttributes(
     dryRun,
     object,
     current,
+    repeats: undefined,
     warn,
     annotate: annotate ?? unheard,
   };

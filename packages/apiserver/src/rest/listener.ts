@@ -36,9 +36,12 @@ export interface ListenerOptions {
 }
 
 export function createListener(options: ListenerOptions): HttpHandler {
-  const { logger } = options;
+  const { logger, signal } = options;
+  // A listener for each request would cost time in proportion to the open watches.
+  const running = new Set<() => void>();
+  signal.addEventListener('abort', () => running.forEach((abort) => abort()), { once: true });
   return (request, response) => {
-    serve(options, request, response).catch((error: unknown) => {
+    serve(options, { request, response, running }).catch((error: unknown) => {
       // The response has already begun, so the only way to report the error is to abort it.
       logger.debug('response aborted', { path: request.url, error: messageOf(error) });
       response.destroy();
@@ -53,14 +56,21 @@ interface RoutedRequest extends Route {
   readonly url: URL;
 }
 
-async function serve(options: ListenerOptions, request: HttpRequest, response: HttpResponse): Promise<void> {
+interface Served {
+  readonly request: HttpRequest;
+  readonly response: HttpResponse;
+  /** Functions that abort the server's running requests. */
+  readonly running: Set<() => void>;
+}
+
+async function serve(options: ListenerOptions, { request, response, running }: Served): Promise<void> {
   const { clock } = options;
   const controller = new AbortController();
   // Once the response is sent, no work is left to abort.
   const abort = (): void => (response.writableFinished ? undefined : controller.abort(clientGone));
   response.on('close', abort);
   response.on('error', abort);
-  options.signal.addEventListener('abort', abort, { once: true });
+  running.add(abort);
   const call = new FilteredCall(options.filters, headOf(options, request, controller.signal));
   const filtered = new FilteredRequest(call, resolverOf(options, request));
   let answer: Answer | StreamAnswer;
@@ -75,7 +85,7 @@ async function serve(options: ListenerOptions, request: HttpRequest, response: H
     const { audited } = filtered;
     // These headers tell the client how the request was classified, and where to find it in the audit log.
     if (audited || call.seat?.headers) {
-      const headers = { ...answer.headers, ...call.seat?.headers, ...(audited && { 'audit-id': audited.id }) };
+      const headers = Object.assign({}, answer.headers, call.seat?.headers, audited && { 'audit-id': audited.id });
       answer = { ...answer, headers };
     }
     if ('chunks' in answer) {
@@ -87,7 +97,7 @@ async function serve(options: ListenerOptions, request: HttpRequest, response: H
     }
   } finally {
     call.close();
-    options.signal.removeEventListener('abort', abort);
+    running.delete(abort);
     filtered.complete(answer.code, failure);
   }
 }
@@ -111,7 +121,7 @@ function resolverOf({ route }: ListenerOptions, request: HttpRequest): RequestRe
   const resolve = (): RoutedRequest => {
     const url = urlOf(request);
     const isApply = request.headers['content-type']?.startsWith('application/apply-patch+') === true;
-    return { url, isApply, ...route({ method, url, isUpgrade: isTakenOver(request) }) };
+    return Object.assign(route({ method, url, isUpgrade: isTakenOver(request) }), { url, isApply });
   };
   return {
     resolve,
@@ -166,7 +176,7 @@ function urlOf(request: HttpRequest): URL {
 }
 
 /** Stops waiting for `work` after `limitMs`. The work is aborted through its signal, but may still continue. */
-async function withTimeout<T>(
+function withTimeout<T>(
   work: Promise<T>,
   {
     clock,
@@ -174,19 +184,13 @@ async function withTimeout<T>(
     controller,
   }: { readonly clock: Clock; readonly limitMs: number; readonly controller: AbortController },
 ): Promise<T> {
-  let expire: (error: Error) => void = () => undefined;
-  const expiry = new Promise<never>((_, reject) => {
-    expire = reject;
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(limitMs, () => {
+      reject(timeout('request did not complete within the allotted timeout', 1));
+      controller.abort();
+    });
+    work.then(resolve, reject).then(() => timer.cancel(), reject);
   });
-  const timer = clock.after(limitMs, () => {
-    expire(timeout('request did not complete within the allotted timeout', 1));
-    controller.abort();
-  });
-  try {
-    return await Promise.race([work, expiry]);
-  } finally {
-    timer.cancel();
-  }
 }
 
 function failureAnswer(

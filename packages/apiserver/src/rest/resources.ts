@@ -137,10 +137,12 @@ class ResourceRequest {
     this.#exchange = exchange;
     this.#subresource = subresource;
     this.target = { kind, namespace, name };
+    const { format, shape } = negotiate(exchange.request.headers.accept, kind);
     this.#rendering = {
       kind,
       subresource,
-      ...negotiate(exchange.request.headers.accept, kind),
+      format,
+      shape,
       includeObject: includeObjectOf(this.#query),
       nowMs: () => options.clock.wallMs(),
     };
@@ -150,7 +152,8 @@ class ResourceRequest {
   async get(): Promise<Answer> {
     const { dispatch } = this.#options;
     const resourceVersion = this.#query.get('resourceVersion') ?? '';
-    return this.#object(200, await dispatch.get(this.target, this.#subresource, resourceVersion, this.#exchange));
+    const { object, json } = await dispatch.get(this.target, this.#subresource, resourceVersion, this.#exchange);
+    return this.#object(200, object, json);
   }
 
   async list(): Promise<Answer> {
@@ -181,12 +184,12 @@ class ResourceRequest {
         : await this.#objectBody(this.target.kind.codec);
     this.#exchange.audited?.sent(body);
     const { target } = this;
-    const management = fieldManagementOf(this.#exchange);
-    const write = { operation, target, subresource: this.#subresource, body, contentType, ...management };
+    const { fieldManager, force } = fieldManagementOf(this.#exchange);
+    const write = { operation, target, subresource: this.#subresource, body, contentType, fieldManager, force };
     try {
       const { answer, json, isNew } = await this.#options.dispatch.write(write, this.#write());
       const code = isNew ? 201 : 200;
-      return isStatus(answer) ? this.#status(code, answer) : this.#object(code, answer, json);
+      return isStatus(answer) ? this.#status(code, answer) : this.#object(code, () => answer, json);
     } catch (error) {
       // Warnings that preceded a rejection are sent with it.
       if (error instanceof ApiError && this.#warnings.length > 0) return this.#status(error.code, error.status);
@@ -197,7 +200,7 @@ class ResourceRequest {
   async delete(): Promise<Answer> {
     const body = parseDeleteOptions(await this.#objectBody());
     const left = await this.#options.registry.delete(this.target, deleteOptionsOf(this.#query, body), this.#write());
-    return isStatus(left) ? this.#status(200, left) : this.#object(200, left);
+    return isStatus(left) ? this.#status(200, left) : this.#object(200, () => left);
   }
 
   async deleteCollection(): Promise<Answer> {
@@ -240,8 +243,8 @@ class ResourceRequest {
     return readObject(this.#exchange.request.headers['content-type'], () => this.#exchange.readBody(), codec);
   }
 
-  #object(code: number, object: KubeObject, json?: Buffer): Answer {
-    this.#exchange.audited?.answered(() => object);
+  #object(code: number, object: () => KubeObject, json?: Buffer): Answer {
+    this.#exchange.audited?.answered(object);
     return this.#answer(code, renderObject(this.#rendering, object, json));
   }
 

@@ -36,7 +36,7 @@ export function bindingHandlers(registry: Registry): SubresourceHandlers {
           fieldManager,
           force: false,
         },
-        { isConsequence: true, ...context },
+        { ...context, isConsequence: true },
       );
       return success;
     },

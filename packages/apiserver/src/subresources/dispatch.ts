@@ -5,6 +5,7 @@
 import { type KubeObject, type Status, type Target, methodNotAllowed, notFound, resourceOf } from '@flotilla/api';
 import { answeredVersion } from '../cache/version.ts';
 import type { Answer, Exchange, StreamAnswer } from '../http/exchange.ts';
+import { bytesIn, objectIn } from '../http/render.ts';
 import type { ListResult } from '../registry/list.ts';
 import { type ListOptions, checkListOptions } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -34,8 +35,14 @@ export interface Outcome {
   readonly isNew: boolean;
 }
 
+export interface Found {
+  object(): KubeObject;
+  /** The JSON of the object, where it is at hand. */
+  readonly json?: Buffer;
+}
+
 export interface Dispatch {
-  get(target: Target, subresource: string, resourceVersion: string, context: RequestContext): Promise<KubeObject>;
+  get(target: Target, subresource: string, resourceVersion: string, context: RequestContext): Promise<Found>;
   list(target: Target, options: ListOptions, context: RequestContext): Promise<ListResult>;
   write(write: Write, context: WriteContext): Promise<Outcome>;
   /** Undefined for what is answered with an object. */
@@ -55,9 +62,15 @@ export function createDispatch(registry: Registry, handlers: SubresourceHandlers
   return {
     async get(target, subresource, resourceVersion, context) {
       const handler = handlerOf(target, subresource);
-      if (!handler?.list) return registry.get(target, subresource, resourceVersion, context);
-      const found = (await handler.list(target, context)).find(({ metadata }) => metadata.name === target.name);
-      if (found) return found;
+      const { kind, name } = target;
+      if (!handler?.list && subresource === '' && !kind.conversion) {
+        const version = await registry.version(target, resourceVersion, context);
+        return { object: () => objectIn(kind, version), json: bytesIn(kind, version) };
+      }
+      const found = handler?.list
+        ? (await handler.list(target, context)).find(({ metadata }) => metadata.name === name)
+        : await registry.get(target, subresource, resourceVersion, context);
+      if (found) return { object: () => found };
       throw notFound(resourceOf(target), target.name);
     },
 
