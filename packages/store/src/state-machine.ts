@@ -11,8 +11,7 @@ import { type Access, rejectedEntry, rejectedRange, rejectedTxn } from './auth/r
 import { MemberTable, type MembershipChanges } from './membership.ts';
 import { startCompaction } from './mvcc/compaction.ts';
 import { type EncodedHeader, encodedRange } from './mvcc/encoded-range.ts';
-import type { PageArchive } from './mvcc/history.ts';
-import { type CompactionObserver, Keyspace } from './mvcc/keyspace.ts';
+import { type CompactionObserver, Keyspace, type KeyspaceOptions } from './mvcc/keyspace.ts';
 import { type Lease, LeaseTable, type LeaseView, plainLease, viewLeases, wholeLease } from './mvcc/lease-table.ts';
 import type { OperationCounts } from './mvcc/operation-counts.ts';
 import { type RangeResponse, type ReadView, range } from './mvcc/range.ts';
@@ -41,11 +40,6 @@ export interface AppliedBatch {
   readonly alarms: readonly AlarmChange[];
   /** Users, roles and settings of authentication; undefined: none changed. */
   readonly auth: AuthChanges | undefined;
-}
-
-export interface StateMachineOptions {
-  /** The archive from which the history's pages are read back. Without an archive, the history stays in memory and is compacted at once. */
-  readonly archive?: PageArchive;
 }
 
 /** The position of the applied state. */
@@ -77,8 +71,8 @@ export class StateMachine implements Store {
   readonly #changedLeases: [bigint, Lease | undefined][] = [];
   readonly #changedAlarms: AlarmChange[] = [];
 
-  constructor(options: StateMachineOptions = {}) {
-    this.keyspace = new Keyspace(this.leaseTable, { archive: options.archive });
+  constructor(options: KeyspaceOptions = {}) {
+    this.keyspace = new Keyspace(this.leaseTable, options);
     this.leases = viewLeases(this.leaseTable, (id) => this.keyspace.keyCopy(id));
     this.#compactsAtOnce = !options.archive;
   }

@@ -120,6 +120,12 @@ export const brainOptionTable = {
     default: 2 * 1024 ** 3,
     help: 'Space quota in bytes, above which writes are rejected; 0 is 2 GiB, negative is unlimited',
   },
+  'value-cache-bytes': {
+    kind: 'integer',
+    default: 1024 ** 3,
+    min: 0,
+    help: 'Memory for the current values of keys, in bytes; further ones are read from disk',
+  },
   'max-request-bytes': { kind: 'integer', default: 1.5 * 1024 ** 2, min: 1, help: 'Maximum request size in bytes' },
   ...connectionOptionTable,
   'max-txn-ops': { kind: 'integer', default: 128, min: 1, help: 'Maximum number of operations in a transaction' },
@@ -246,6 +252,7 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly snapshotCount: number;
   readonly catchUpEntries: number;
   readonly quotaBytes: number;
+  readonly valueCacheBytes: number;
   readonly maxRequestBytes: number;
   readonly clientConnections: ConnectionSettings;
   readonly maxTxnOps: number;
@@ -334,6 +341,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     snapshotCount: values['snapshot-count'],
     catchUpEntries: values['snapshot-catchup-entries'],
     quotaBytes: quotaOf(values['quota-backend-bytes']),
+    valueCacheBytes: values['value-cache-bytes'],
     maxRequestBytes: values['max-request-bytes'],
     clientConnections: connectionSettings(values),
     maxTxnOps: values['max-txn-ops'],

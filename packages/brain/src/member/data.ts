@@ -58,6 +58,7 @@ export async function openData(
           directory,
           ...identity,
           initialMembership: initialMembershipOf(settings.membership),
+          valueCacheBytes: settings.valueCacheBytes,
           clock,
           onWrite,
           onLocked,

@@ -254,6 +254,8 @@ function drawSettings(
     ...brainSettings({
       name,
       'data-dir': `/${name}`,
+      // One member reads every value from its pages.
+      ...(i === 1 && { 'value-cache-bytes': 0 }),
       'listen-peer-urls': [peerUrl(i)],
       'initial-advertise-peer-urls': [peerUrl(i)],
       ...shared,

@@ -3,7 +3,7 @@
  * key, and a row fits in one or two cache lines. A row's number is reused once the key is gone from history too.
  *
  * `bytes` of a row are the newest version as `mvccpb.KeyValue`; a tombstone is a version too (version 0), and keeps the
- * row until it is compacted.
+ * row until it is compacted. The bytes of an evicted row end behind its key: the history has the whole version.
  */
 import { assert } from '@flotilla/base';
 import { keyOffset } from './key-value.ts';
@@ -39,6 +39,7 @@ export interface NewVersion {
 export class KeyTable {
   readonly slabs = new Slabs();
   #rowCount = 0;
+  #valueBytes = 0;
   readonly #freeIds: KeyId[] = [];
   /** The rows, and the same memory as words. */
   #doubles = new Float64Array(initialRows * doublesPerRow);
@@ -47,6 +48,11 @@ export class KeyTable {
   /** Ids are below this. */
   get rowCount(): number {
     return this.#rowCount;
+  }
+
+  /** The sum of {@link valueLength} over all rows. */
+  get valueBytes(): number {
+    return this.#valueBytes;
   }
 
   modRevision(id: KeyId): number {
@@ -106,14 +112,29 @@ export class KeyTable {
 
   /** Replaces the newest version; the caller has kept what it needs of the old one. */
   replace(id: KeyId, newest: NewVersion): void {
-    this.slabs.free(this.#handle(id));
+    this.#free(id);
     this.#place(id, newest);
   }
 
   remove(id: KeyId): void {
     assert(this.olderCount(id) === 0, 'a key with superseded versions is removed');
-    this.slabs.free(this.#handle(id));
+    this.#free(id);
     this.#freeIds.push(id);
+  }
+
+  /** Keeps only the key of the newest version. */
+  evict(id: KeyId): void {
+    const kept = this.newestBytes(id).subarray(0, this.newestLength(id) - this.valueLength(id));
+    const handle = this.#copy(kept);
+    this.#free(id);
+    this.#words[id * wordsPerRow + wordAt.handle] = handle;
+    this.#words[id * wordsPerRow + wordAt.length] = kept.length;
+  }
+
+  /** The bytes in memory behind the key. It is 0 only for an evicted row, because every version has a revision. */
+  valueLength(id: KeyId): number {
+    const keyLength = this.keyLength(id);
+    return this.newestLength(id) - keyOffset(keyLength) - keyLength;
   }
 
   /** Length of the newest version's encoded bytes. */
@@ -181,8 +202,7 @@ export class KeyTable {
 
   #place(id: KeyId, newest: NewVersion): void {
     const { start, end } = newest;
-    const handle = this.slabs.allocate(end - start);
-    this.slabs.bytesOf(handle).set(newest.bytes.subarray(start, end), this.slabs.offsetOf(handle));
+    const handle = this.#copy(newest.bytes.subarray(start, end));
     const doubles = id * doublesPerRow;
     this.#doubles[doubles + doubleAt.modRevision] = newest.modRevision;
     this.#doubles[doubles + doubleAt.createRevision] = newest.createRevision;
@@ -193,6 +213,18 @@ export class KeyTable {
     this.#words[words + wordAt.keyLength] = newest.keyLength;
     this.#words[words + wordAt.sub] = newest.sub;
     this.#words[words + wordAt.leaseSlot] = newest.leaseSlot;
+    this.#valueBytes += this.valueLength(id);
+  }
+
+  #copy(bytes: Uint8Array): Handle {
+    const handle = this.slabs.allocate(bytes.length);
+    this.slabs.bytesOf(handle).set(bytes, this.slabs.offsetOf(handle));
+    return handle;
+  }
+
+  #free(id: KeyId): void {
+    this.#valueBytes -= this.valueLength(id);
+    this.slabs.free(this.#handle(id));
   }
 
   #grow(): void {

@@ -1,6 +1,6 @@
 /**
- * The keys with all their versions that are not compacted away: the newest of each at hand, the older ones in
- * history. One writer; every change is given its revision by the caller.
+ * The keys with all their versions that are not compacted away: the newest of each at hand unless it was
+ * evicted, the older ones in history. One writer; every change is given its revision by the caller.
  */
 import { assert } from '@flotilla/base';
 import type { LeaseTable } from './lease-table.ts';
@@ -13,6 +13,7 @@ import { OperationCounts } from './operation-counts.ts';
 import { sortByKey } from './sort-by-key.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import { type Revision, countSupersededUpTo, pushSuperseded, supersededAt } from './superseded.ts';
+import { ValueEvictor } from './value-evictor.ts';
 
 export interface PutChange extends Revision {
   readonly key: Uint8Array;
@@ -29,19 +30,28 @@ export interface CompactionObserver {
   ended(): void;
 }
 
+export interface KeyspaceOptions {
+  /** The archive from which the history's pages are read back. Without an archive, the history stays in memory and is compacted at once. */
+  readonly archive?: PageArchive | undefined;
+  /** The most bytes of newest values that stay in memory. Default: all. */
+  readonly valueCacheBytes?: number | undefined;
+}
+
 export class Keyspace {
   readonly table = new KeyTable();
   readonly order = new SortedKeys(this.table);
   readonly #hash = new KeyHash(this.table);
+  readonly #evictor: ValueEvictor;
   readonly history: History;
   readonly leases: LeaseTable;
   readonly counts = new OperationCounts();
   /** The observer of this keyspace's compactions. */
   compactionObserver: CompactionObserver | undefined;
 
-  constructor(leases: LeaseTable, options: { archive?: PageArchive | undefined; cacheBytes?: number } = {}) {
+  constructor(leases: LeaseTable, { archive, valueCacheBytes = Infinity }: KeyspaceOptions = {}) {
     this.leases = leases;
-    this.history = new History(options);
+    this.history = new History({ archive });
+    this.#evictor = new ValueEvictor(this.table, valueCacheBytes);
   }
 
   /** The id of a key that lives, or lived and is not compacted away. */
@@ -84,6 +94,7 @@ export class Keyspace {
       pushSuperseded(this.table, id);
       this.table.replace(id, newest);
     }
+    this.#evictor.makeRoom(newest.end - newest.start);
     return id;
   }
 
@@ -114,10 +125,12 @@ export class Keyspace {
     const { bytes, start, end } = place;
     const keyLength = key.length;
     const newest = { bytes, start, end, keyLength, createRevision, modRevision: main, version, sub, leaseSlot };
-    if (id === undefined) return leases.attach(leaseSlot, this.#add(key, newest));
-    leases.detach(table.leaseSlot(id), id);
-    this.#supersede(id, key, newest);
-    leases.attach(leaseSlot, id);
+    if (id !== undefined) {
+      leases.detach(table.leaseSlot(id), id);
+      this.#supersede(id, key, newest);
+    }
+    leases.attach(leaseSlot, id ?? this.#add(key, newest));
+    this.#evictor.makeRoom(end - start);
   }
 
   /** Deletes a key that lives. */
@@ -138,7 +151,13 @@ export class Keyspace {
 
   /** Returns a copy of the newest version. */
   newest(id: KeyId): KeyVersion {
-    return decodeKeyVersion(Buffer.from(this.table.newestBytes(id)));
+    return decodeKeyVersion(Buffer.from(this.#newestBytes(id)));
+  }
+
+  #newestBytes(id: KeyId): Uint8Array {
+    const { table } = this;
+    if (table.valueLength(id) > 0) return table.newestBytes(id);
+    return this.history.version({ main: table.modRevision(id), sub: table.sub(id) });
   }
 
   /** Returns a copy of a key's version at a main revision, if the key existed then. */
@@ -149,7 +168,7 @@ export class Keyspace {
 
   /** As {@link at}, as `mvccpb.KeyValue` bytes: a view that is valid until the next change. */
   bytesAt(id: KeyId, revision: number): Uint8Array | undefined {
-    if (this.table.modRevision(id) <= revision) return this.table.isLive(id) ? this.table.newestBytes(id) : undefined;
+    if (this.table.modRevision(id) <= revision) return this.table.isLive(id) ? this.#newestBytes(id) : undefined;
     const found = this.revisionAt(id, revision);
     return found && this.history.version(found);
   }

@@ -138,7 +138,8 @@ class Reading {
       }
       const version = keyspace.bytesAt(id, this.#revision);
       if (!version) return true;
-      if (keyspace.table.modRevision(id) > this.#revision) keys += pageReadKeys - 1;
+      const { table } = keyspace;
+      if (table.modRevision(id) > this.#revision || table.valueLength(id) === 0) keys += pageReadKeys - 1;
       const content = this.#keysOnly ? withoutValue(version) : version;
       versions.push({ tag: tags.kvs, content });
       bytes += content.length;

@@ -36,12 +36,13 @@ interface LoadOptions {
   readonly identity: Identity;
   /** For a state that knows no members yet. */
   readonly initialMembership: InitialMembership | undefined;
+  readonly valueCacheBytes?: number | undefined;
 }
 
 /** @throws OperatingError `STATE_DAMAGED`, `STATE_FOREIGN` or `STATE_FORMAT` */
 export async function loadState(
   database: StateDatabase,
-  { identity, initialMembership }: LoadOptions,
+  { identity, initialMembership, valueCacheBytes }: LoadOptions,
 ): Promise<LoadedState> {
   const formatValue = database.get(formatKey);
   const headValue = database.get(headKey);
@@ -49,7 +50,7 @@ export async function loadState(
   const format = checkFormat(openRow(formatKey, formatValue).content, identity);
   const head = decodeHead(openRow(headKey, headValue).content);
 
-  const machine = new StateMachine({ archive: archiveOf(database) });
+  const machine = new StateMachine({ archive: archiveOf(database), valueCacheBytes });
   const restore = restoreKeyspace(machine.keyspace);
   const ledger = new RowLedger();
   const members = new Map<bigint, MemberRecord | undefined>();

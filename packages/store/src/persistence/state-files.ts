@@ -55,6 +55,8 @@ export interface OpenStateOptions {
   readonly onLocked?: () => void;
   /** Maximum delay before applied state is written, in milliseconds. Default: 1 s. */
   readonly lagMs?: number;
+  /** The most bytes of the keys' newest values that stay in memory. Others are read from disk. Default: all. */
+  readonly valueCacheBytes?: number;
   /** Default: a database on disk. */
   readonly openDatabase?: OpenDatabase;
   /** Default: the local file system. */
@@ -147,6 +149,7 @@ interface Dependencies {
   readonly onFailure: (error: unknown) => void;
   readonly onWrite: (durationMs: number) => void;
   readonly lagMs: number;
+  readonly valueCacheBytes: number | undefined;
   readonly diskSpace: DiskSpacePolicy;
   /** A number that no generation has yet. */
   readonly nextNumber: () => number;
@@ -172,6 +175,7 @@ export async function openState(options: OpenStateOptions): Promise<OpenedState>
     onFailure,
     onWrite: options.onWrite ?? (() => undefined),
     lagMs: options.lagMs ?? defaultLagMs,
+    valueCacheBytes: options.valueCacheBytes,
     diskSpace: options.diskSpace ?? failFast,
     nextNumber: () => ++lastNumber,
   };

@@ -1,4 +1,5 @@
 /** State on disk: restarts, losses, damage. */
+import { createHash } from 'node:crypto';
 import { mkdir, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -6,12 +7,15 @@ import t from 'tap';
 import {
   type StateDatabase,
   type OpenedState,
+  type Store,
   createMemoryDatabases,
   createMemoryStateDirectory,
+  createStore,
   hashState,
   openDiskDatabase,
   openState,
 } from '@flotilla/store';
+import type { StateMachine } from '../../dist/state-machine.js';
 import {
   optionsFor,
   createMachine,
@@ -21,6 +25,7 @@ import {
   put,
   applyAndFlush,
 } from '../support/persistence-harness.ts';
+import { applyData } from '../support/server.ts';
 import { createTestClock } from '../support/test-clock.ts';
 
 t.test('a member finds its state again after a restart, on LevelDB', async (t) => {
@@ -38,6 +43,30 @@ t.test('a member finds its state again after a restart, on LevelDB', async (t) =
   t.equal(hashAfter(entries, entries.length), expected, 'and it is that of a store without files');
   t.ok(second.state.sizeBytes > 0 && second.state.sizeInUseBytes > 0);
   await second.state.close();
+});
+
+t.test('a store that evicts its values gives the same answers, also after a restart', async (t) => {
+  const options = optionsFor(join(t.testdir(), 'state'), { valueCacheBytes: 0 });
+  const [reference, evicting] = [createStore(), await openState(options)];
+  const entries = sampleEntries(1500, 4);
+  const outcomesOf = (store: Store) => entries.map((data) => applyData(store, data));
+  t.same(outcomesOf(evicting.store), outcomesOf(reference));
+  // More than the history keeps in memory.
+  const large = Array.from({ length: 400 }, (_, index) => put(`large-${index}`, String(index).padEnd(100_000)));
+  applyAll(reference, large);
+  await applyAndFlush(evicting, large);
+  const everything = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
+  const digestOf = (store: Store): string => {
+    const answer = store.encodedRange(everything, () => new Uint8Array(0));
+    return answer.ok ? createHash('sha256').update(answer.response).digest('hex') : 'rejected';
+  };
+  t.equal(digestOf(evicting.store), digestOf(reference));
+  await evicting.state.close();
+
+  const { store, state } = await openState(options);
+  t.ok((store as StateMachine).keyspace.table.slabs.reservedBytes < 4_000_000, 'of 40 MB, little is in memory');
+  t.equal(digestOf(store), digestOf(reference));
+  await state.close();
 });
 
 t.test('state is written only as far as the log has synced', async (t) => {
