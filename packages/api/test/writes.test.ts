@@ -274,6 +274,27 @@ const rows: readonly Row[] = [
     { verb: 'merge', body: { metadata: { ownerReferences: [owner, owner] } } },
     ['metadata.managedFields.1.manager', 'merge'],
   ],
+  [
+    'a repeated owner is stored once',
+    objectOf('v1 ConfigMap', { metadata: { name: 'a', ownerReferences: [owner, owner] } }),
+    { verb: 'merge', body: {} },
+    ['metadata.ownerReferences', [owner]],
+  ],
+  [
+    'an empty list is no schema of items',
+    definition,
+    {
+      verb: 'merge',
+      body: {
+        spec: {
+          versions: [
+            { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', items: [] } } },
+          ],
+        },
+      },
+    },
+    ['spec.versions.0.schema.openAPIV3Schema.items', undefined],
+  ],
   ['a merge patch drops nulls within lists', widget, { verb: 'merge', body: { spec: [{ a: null }] } }, ['spec', [{}]]],
   [
     'the applied metadata of a custom resource is decoded',

@@ -24,7 +24,7 @@ function schemaOrFlag(value: unknown): JsonSchema | boolean {
 }
 
 function oneOrMore(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(schemaFrom);
+  if (Array.isArray(value) && value.length > 0) return value.map(schemaFrom);
   return isRecord(value) ? schemaFrom(value) : undefined;
 }
 
