@@ -57,6 +57,13 @@ t.test('a role is in force at once, where it is bound and no further', async (t)
   while ((await jane.get(maps)).code !== 403);
 });
 
+t.test('a review names a role that is bound and missing', async (t) => {
+  await made(rolesIn('team', 'rolebindings'), binding('dangling', roleRef('Role', 'absent'), user('joe')));
+  const spec = { user: 'joe', resourceAttributes: { verb: 'list', resource: 'configmaps', namespace: 'team' } };
+  const { json } = await admin.create('/apis/authorization.k8s.io/v1/subjectaccessreviews', { spec });
+  t.same(json.status, { allowed: false, reason: 'RBAC: role.rbac.authorization.k8s.io "absent" not found' });
+});
+
 t.test('rules may name objects, parts and paths', async (t) => {
   const rules = [
     rule(['get'], ['configmaps'], { resourceNames: ['one'] }),
