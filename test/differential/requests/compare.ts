@@ -48,11 +48,15 @@ const matchedPhrases = [
   'field not declared in schema',
 ];
 
-export function compareAnswers({ answer: real, empty = [] }: Exchange, ours: Answer): readonly Difference[] {
+export function compareAnswers(exchange: Exchange, ours: Answer): readonly Difference[] {
+  const { answer: real, empty = [] } = exchange;
   const summaries = { real: summaryOf(real), ours: summaryOf(ours) };
   if (isSuccess(real) !== isSuccess(ours)) {
     const [aspect, rejection] = isSuccess(ours) ? (['accepts', real] as const) : (['rejects', ours] as const);
-    return [{ aspect, place: causesOf(rejection)[0] ?? '', ...summaries }];
+    const causes = causesOf(rejection);
+    const isAtEmpty =
+      aspect === 'accepts' && causes.every((one) => empty.some((path) => `.${one}` === `${path} Forbidden`));
+    return [{ aspect, place: `${causes[0] ?? ''}${isAtEmpty ? atEmpty : ''}`, ...summaries }];
   }
   const [realCode, ourCode] = [real, ours].map(({ code, body }) =>
     code < 300 ? code : `${code}${textOf(body['reason'])}`,
@@ -62,7 +66,7 @@ export function compareAnswers({ answer: real, empty = [] }: Exchange, ours: Ans
   if (isSuccess(real)) {
     const warnings = oneSided(real.warnings.map(generalized), ours.warnings.map(generalized));
     return [
-      ...compareObjects(real.body, ours.body, empty),
+      ...compareObjects(exchange, ours.body),
       ...warnings.map((place) => ({ aspect: 'warnings' as const, place, real: real.warnings, ours: ours.warnings })),
     ];
   }
@@ -107,11 +111,12 @@ function causesOf({ body }: Answer): readonly string[] {
     .sort();
 }
 
-function compareObjects(real: JsonObject, ours: JsonObject, empty: readonly string[]): readonly Difference[] {
-  const [a, b] = [real, ours].map((body) => {
+function compareObjects(exchange: Exchange, ours: JsonObject): readonly Difference[] {
+  const { answer, empty = [] } = exchange;
+  const [a, b] = [answer.body, ours].map((body) => {
     const type = { apiVersion: textOf(body['apiVersion']), kind: textOf(body['kind']) };
     const model = type.kind === 'Scale' ? scaleModel : builtinKinds.byType(type)?.model;
-    const { metadata = {}, ...object } = masked(type.kind === 'SelfSubjectRulesReview' ? withSortedRules(body) : body);
+    const { metadata = {}, ...object } = masked(type.kind.endsWith('Review') ? comparableReview(body) : body);
     const {
       managedFields = [],
       name,
@@ -129,18 +134,17 @@ function compareObjects(real: JsonObject, ours: JsonObject, empty: readonly stri
   });
   // Other fields have other managers.
   if (fields.length > 0 || deepEqual(a?.managers, b?.managers)) return fields;
-  return compareManagers(ownedPaths(a?.managers ?? []), ownedPaths(b?.managers ?? []), empty);
+  return compareManagers(ownedPaths(a?.managers ?? []), ownedPaths(b?.managers ?? []), exchange);
 }
 
 const atEmpty = ' at an empty collection';
 
-/** The order of rules is unspecified. */
-function withSortedRules(review: JsonObject): JsonObject {
+/** The order of rules is unspecified. And which roles are missing depends on the bindings that other cases have at that moment. */
+function comparableReview(review: JsonObject): JsonObject {
   const textOfRule = (rule: unknown): string => JSON.stringify(inOrder(rule));
-  const status = Object.entries(review['status'] ?? {}).map(([key, value]: [string, unknown]) => [
-    key,
-    Array.isArray(value) ? value.map(textOfRule).sort() : value,
-  ]);
+  const status = Object.entries(review['status'] ?? {})
+    .filter(([key, value]) => key !== 'reason' || !/^RBAC: .* not found\]?$/u.test(textOf(value)))
+    .map(([key, value]: [string, unknown]) => [key, Array.isArray(value) ? value.map(textOfRule).sort() : value]);
   return { ...review, status: Object.fromEntries(status) };
 }
 
@@ -161,12 +165,12 @@ function ownedPaths(entries: readonly JsonObject[]): readonly string[] {
 
 /**
  * Reports the first field that only one side has: the others mostly have the same cause. Fields that hold an empty collection of the
- * request, or lie in one, come last, and so do the times that change with them.
+ * request, or lie in one, come last. So do atomic values with a respelled value in them, and the times that change with both.
  */
 function compareManagers(
   realPaths: readonly string[],
   ourPaths: readonly string[],
-  empty: readonly string[],
+  { request, empty = [], respelled = [] }: Exchange,
 ): readonly Difference[] {
   const [realSet, ourSet] = [new Set(realPaths), new Set(ourPaths)];
   const [real, ours] = [realPaths.filter((path) => !ourSet.has(path)), ourPaths.filter((path) => !realSet.has(path))];
@@ -174,12 +178,14 @@ function compareManagers(
   const places = [...real.map((path) => `lacks ${shortened(path)}`), ...ours.map((path) => `adds ${shortened(path)}`)];
   if (places.length === 0) return [];
   if (realPaths.length === 0) return [{ aspect: 'managers', place: 'adds all', real, ours }];
-  const isAtEmpty = (place: string): boolean => {
+  const causeOf = (place: string): string => {
     const field = place.replace(/^[^.]*/u, '');
-    return empty.some((path) => path.startsWith(field) || field.startsWith(path));
+    if (empty.some((path) => path.startsWith(field) || field.startsWith(path))) return atEmpty;
+    const isApply = request.contentType?.includes('apply');
+    return !isApply && respelled.some((path) => path.startsWith(field)) ? ' at a respelled value' : '';
   };
-  const other = places.find((one) => !isAtEmpty(one));
-  return [{ aspect: 'managers', place: generalized(other ?? places[0] ?? '') + (other ? '' : atEmpty), real, ours }];
+  const first = places.find((one) => !causeOf(one)) ?? places[0] ?? '';
+  return [{ aspect: 'managers', place: generalized(first) + causeOf(first), real, ours }];
 }
 
 /** Leaves out the fields that a Go client can't tell from absent ones: nulls, and the zero values of fields that are no pointers. */

@@ -4,7 +4,17 @@
  */
 import { type JsonObject, seededRandomness } from '@flotilla/base';
 import { type Dice, type Published, diceOf, editDrawer } from './draw-edits.ts';
-import { type Edit, directives, editText, edited, emptyCollections, jsonPatch, mergePatch, valueAt } from './edits.ts';
+import {
+  type Edit,
+  directives,
+  editText,
+  edited,
+  emptyCollections,
+  jsonPatch,
+  mergePatch,
+  respelledValues,
+  valueAt,
+} from './edits.ts';
 import { type Case, type Exchange, type Request, type Send, hangUp, isStored, isSuccess } from './exchange.ts';
 import type { Seed, Version } from './seeds.ts';
 
@@ -107,12 +117,13 @@ export async function drawCase({ seed, seeds, writes, published, send }: CaseSou
   async function write(wanted: Write): Promise<void> {
     const isDryRun = life !== 'review' && (wanted.isDryRun || life === 'standing' || wanted.edits.some(movesObject));
     const request = requestOf({ ...wanted, isDryRun }, { name, dice });
-    const empty = emptyCollections(wanted.version.model, resultOf(wanted));
+    const [{ model }, result] = [wanted.version, resultOf(wanted)];
+    const asked = { request, empty: emptyCollections(model, result), respelled: respelledValues(model, result) };
     const title = titleOf({ ...wanted, isDryRun });
-    const { answer } = await ask({ title, request, empty, isDryRun: isDryRun || life === 'review' });
+    const { answer } = await ask({ ...asked, title, isDryRun: isDryRun || life === 'review' });
     if (wanted.verb !== 'apply' || isDryRun || !isSuccess(answer)) return;
-    applied.set(`${wanted.manager} ${wanted.subresource ?? ''}`, resultOf(wanted));
-    await ask({ title: `again ${title}`, request, empty, isDryRun });
+    applied.set(`${wanted.manager} ${wanted.subresource ?? ''}`, result);
+    await ask({ ...asked, title: `again ${title}`, isDryRun });
   }
 
   function drawEdits(version: Version, base: JsonObject, focus?: string): readonly Edit[] {

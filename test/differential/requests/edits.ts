@@ -1,5 +1,5 @@
 /** Changes of one place in an object, and the patches that express them. */
-import { type Field, type Schema, deepEqual } from '@flotilla/api';
+import { type Field, type Model, type Schema, canonicalQuantity, deepEqual } from '@flotilla/api';
 import { type JsonObject, isRecord } from '@flotilla/base';
 
 export type Path = readonly (string | number)[];
@@ -28,21 +28,49 @@ export function editText({ path, value }: Edit): string {
   return `${place} = ${JSON.stringify(value).replace(/a{64,}/gu, ({ length }) => `a×${length}`)}`;
 }
 
-/** The paths of empty lists, maps and bytes, as in `.spec.containers[].args`. Go tells them from absent ones, and our objects do not. */
-export function emptyCollections(schema: Schema | undefined, value: unknown, path = ''): readonly string[] {
-  if (schema?.type === 'bytes') return value === '' || deepEqual(value, []) ? [path] : [];
-  if (typeof value !== 'object' || value === null) return [];
-  const entries = Object.entries(value);
-  if (schema?.type === 'model')
-    return entries.flatMap(([key, inner]) => emptyCollections(schema.fields[key]?.schema, inner, `${path}.${key}`));
-  if (schema?.type !== 'list' && schema?.type !== 'map') return [];
-  if (entries.length === 0) return [path];
-  return entries.flatMap(([key, inner]) =>
-    schema.type === 'list'
-      ? emptyCollections(schema.items, inner, `${path}[]`)
-      : emptyCollections(schema.values, inner, `${path}.${key}`),
-  );
+/** The paths of the values that pass `test`, as in `.spec.containers[].args`. Absent fields of structs are tested too. */
+function pathsWhere(
+  test: (schema: Schema, value: unknown) => boolean,
+  schema: Schema,
+  value: unknown,
+  path = '',
+): readonly string[] {
+  if (test(schema, value)) return [path];
+  if (schema.type === 'list' && Array.isArray(value))
+    return value.flatMap((item) => pathsWhere(test, schema.items, item, `${path}[]`));
+  if (!isRecord(value)) return [];
+  if (schema.type === 'map')
+    return Object.keys(value).flatMap((key) => pathsWhere(test, schema.values, value[key], `${path}.${key}`));
+  const fields = schema.type === 'model' ? Object.entries(schema.fields) : [];
+  return fields.flatMap(([key, field]) => pathsWhere(test, field.schema, value[key], `${path}.${key}`));
 }
+
+function isEmpty({ type }: Schema, value: unknown): boolean {
+  if (type === 'bytes' && value === '') return true;
+  return type === 'map' ? deepEqual(value, {}) : (type === 'list' || type === 'bytes') && deepEqual(value, []);
+}
+
+/** The paths of empty lists, maps and bytes. Go tells them from absent ones, and our objects do not. */
+export const emptyCollections = (model: Model, object: unknown): readonly string[] =>
+  pathsWhere(isEmpty, model, object);
+
+function isRespelled(schema: Schema, value: unknown): boolean {
+  if (schema.type === 'model' && isRecord(value))
+    return Object.entries(schema.fields).some(
+      ([key, field]) => field.schema.type === 'quantity' && field.unset !== undefined && value[key] === undefined,
+    );
+  if (typeof value !== 'string' && typeof value !== 'number') return false;
+  const text = String(value);
+  if (schema.type === 'time') return !text.endsWith('Z');
+  return schema.type === 'quantity' && /^\d+(?:\.\d+)?(?:m|[KMGT]i)?$/u.test(text) && canonicalQuantity(text) !== text;
+}
+
+/**
+ * The paths of the quantities and times that are stored in another spelling, and of the structs that leave out a quantity of 0. Go's
+ * structs keep the spelling, so within an atomic value it counts as a change.
+ */
+export const respelledValues = (model: Model, object: unknown): readonly string[] =>
+  pathsWhere(isRespelled, model, object);
 
 export function jsonPatch(edits: readonly Edit[]): readonly JsonObject[] {
   return edits.map(({ path, value }) => {
@@ -93,7 +121,9 @@ function listPatch(key: string, field: Field, { before, after, directive }: Chan
   if (patchMergeKey === undefined) {
     if (!isMerged && (directive !== 'primitiveList' || before.some(isRecord))) return { [key]: after };
     const gone = before.filter((item) => !after.includes(item));
-    const added = after.filter((item) => !before.includes(item));
+    // Kubernetes adds and deletes in random order, which shows if the list has an item twice.
+    const isAmbiguous = gone.length > 0 && new Set(before).size < before.length;
+    const added = isAmbiguous ? [] : after.filter((item) => !before.includes(item));
     return {
       ...(gone.length > 0 && { [`$deleteFromPrimitiveList/${key}`]: gone }),
       ...(added.length > 0 && { [key]: added }),

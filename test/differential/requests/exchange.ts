@@ -25,6 +25,8 @@ export interface Exchange {
   readonly isDryRun: boolean;
   /** The paths of the empty lists and maps in the object that the request asks for. */
   readonly empty?: readonly string[];
+  /** The paths of its values that are stored in another spelling. */
+  readonly respelled?: readonly string[];
   /** The real server's. */
   readonly answer: Answer;
 }

@@ -23,6 +23,14 @@ function isRenewed(before: JsonObject, after: JsonObject): boolean {
   return old !== undefined && old !== now;
 }
 
+/** Kubernetes stores the traffic policy of an ExternalName without showing it. That of other Services must not differ. */
+function ofExternalName(difference: Difference): Difference {
+  const { place } = difference;
+  return place.includes('.internalTrafficPolicy')
+    ? { ...difference, place: `${place} of an ExternalName` }
+    : difference;
+}
+
 /** Ends early once the servers have stored different objects: all later answers would differ for the same reason. */
 export async function replayCase({ exchanges }: Case, send: Send): Promise<readonly Compared[]> {
   const compared: Compared[] = [];
@@ -33,7 +41,9 @@ export async function replayCase({ exchanges }: Case, send: Send): Promise<reado
   for (const exchange of exchanges) {
     const { answer: real, request, empty = [] } = exchange;
     const ours = await send(translate(request));
-    const differences = [...compareAnswers({ ...exchange, empty: [...empty, ...emptyBytes] }, ours)];
+    const found = compareAnswers({ ...exchange, empty: [...empty, ...emptyBytes] }, ours);
+    const isExternalName = valueAt(stored?.real, ['spec', 'type']) === 'ExternalName';
+    const differences = found.map((one) => (isExternalName ? ofExternalName(one) : one));
     compared.push({ exchange, ours, differences });
     if (!isEffective(exchange, real) && !isEffective(exchange, ours)) continue;
     const isStanding = request.method === 'GET' && !stored;
