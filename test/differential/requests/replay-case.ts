@@ -1,4 +1,5 @@
 /** Sends the requests of a case to our server, and compares its answers with the real one's. */
+import type { ObjectMeta } from '@flotilla/api';
 import type { JsonObject } from '@flotilla/base';
 import { translator } from './chosen-values.ts';
 import { type Difference, compareAnswers, isMinor } from './compare.ts';
@@ -23,12 +24,16 @@ function isRenewed(before: JsonObject, after: JsonObject): boolean {
   return old !== undefined && old !== now;
 }
 
-/** Kubernetes stores the traffic policy of an ExternalName without showing it. That of other Services must not differ. */
-function ofExternalName(difference: Difference): Difference {
-  const { place } = difference;
-  return place.includes('.internalTrafficPolicy')
-    ? { ...difference, place: `${place} of an ExternalName` }
-    : difference;
+function hasRepeats(object: JsonObject | undefined): boolean {
+  const { finalizers = [], ownerReferences = [] } = (object?.['metadata'] ?? {}) as Partial<ObjectMeta>;
+  return [finalizers, ownerReferences.map(({ uid }) => uid)].some((keys) => new Set(keys).size < keys.length);
+}
+
+/** Names a cause that lies in Kubernetes' object, so that a pattern accepts the difference for such objects only. */
+function causeIn({ place }: Difference, stored: JsonObject | undefined, answer: JsonObject): string {
+  if (place === 'adds all' && (hasRepeats(stored) || hasRepeats(answer))) return ' with repeats in metadata';
+  const isExternalName = valueAt(stored, ['spec', 'type']) === 'ExternalName';
+  return isExternalName && place.includes('.internalTrafficPolicy') ? ' of an ExternalName' : '';
 }
 
 /** Ends early once the servers have stored different objects: all later answers would differ for the same reason. */
@@ -42,8 +47,7 @@ export async function replayCase({ exchanges }: Case, send: Send): Promise<reado
     const { answer: real, request, empty = [] } = exchange;
     const ours = await send(translate(request));
     const found = compareAnswers({ ...exchange, empty: [...empty, ...emptyBytes] }, ours);
-    const isExternalName = valueAt(stored?.real, ['spec', 'type']) === 'ExternalName';
-    const differences = found.map((one) => (isExternalName ? ofExternalName(one) : one));
+    const differences = found.map((one) => ({ ...one, place: one.place + causeIn(one, stored?.real, real.body) }));
     compared.push({ exchange, ours, differences });
     if (!isEffective(exchange, real) && !isEffective(exchange, ours)) continue;
     const isStanding = request.method === 'GET' && !stored;
