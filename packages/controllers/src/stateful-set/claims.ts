@@ -70,20 +70,21 @@ function retention({ spec }: StatefulSet): { readonly whenDeleted: string; reado
   return { whenDeleted, whenScaled };
 }
 
-/** Makes the owners of the member's claims what the retention policy says. */
+/** Makes the owners of the member's claims what the retention policy says. @returns whether any has changed */
 export async function settleOwners(
   { caches, client }: ControllerContext,
   { set, pod }: { readonly set: StatefulSet; readonly pod: Pod },
   signal: AbortSignal,
-): Promise<void> {
+): Promise<boolean> {
   const ordinal = ordinalOf(set, pod);
-  if (ordinal === undefined) return;
+  if (ordinal === undefined) return false;
   const { whenDeleted, whenScaled } = retention(set);
   const isSurplus = !isWithin(set, ordinal);
   const wanted = (): readonly OwnerReference[] => {
     if (isSurplus && whenScaled === 'Delete') return [controllerReference(pod)];
     return whenDeleted === 'Delete' ? [controllerReference(set)] : [];
   };
+  let changed = false;
   for (const { metadata } of memberClaims(set, ordinal)) {
     const claim = caches.of(persistentVolumeClaims).get(keyOf({ metadata }));
     if (!claim || claim.metadata.deletionTimestamp !== undefined) continue;
@@ -95,5 +96,7 @@ export async function settleOwners(
     if (deepEqual(ownerReferences, claim.metadata.ownerReferences ?? [])) continue;
     const resource = client.resource(persistentVolumeClaims);
     await resource.update({ ...claim, metadata: { ...claim.metadata, ownerReferences } }, { signal });
+    changed = true;
   }
+  return changed;
 }

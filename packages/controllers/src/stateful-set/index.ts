@@ -18,7 +18,7 @@ import { availableInMs } from '../pod/state.ts';
 import { type RevisionHistory, revisionHistory, templateOf, truncateHistory } from '../revisions/revision-history.ts';
 import { ensureClaims, settleOwners } from './claims.ts';
 import { firstOrdinal, memberPod, ordinalOf, revisionOfPod, withIdentity } from './members.ts';
-import { planNext } from './plan.ts';
+import { isWithin, planNext } from './plan.ts';
 import { isRunningAndReady, statusOf } from './status.ts';
 
 const recheckMs = 1000;
@@ -89,33 +89,46 @@ async function advance(
   { context, writer, set, members, history, current, nowMs }: State,
   signal: AbortSignal,
 ): Promise<{ readonly changed: boolean; readonly failure: Error | undefined }> {
-  for (const pod of members.filter((one) => !isTerminating(one))) {
-    const repaired = withIdentity(set, pod);
-    if (repaired) await context.client.resource(pods).update(repaired, { signal });
-    if (set.spec.volumeClaimTemplates) await settleOwners(context, { set, pod }, signal);
-    if (pod.status?.phase === 'Pending')
+  for (const pod of members) {
+    if (pod.status?.phase === 'Pending' && !isTerminating(pod))
       await ensureClaims(context, { set, ordinal: ordinalOf(set, pod) ?? 0 }, signal);
   }
   const alive = new Set(writer.alive(set, members));
-  const { create, remove } = planNext({
+  const { create, remove, repair } = planNext({
     set,
     pods: members,
     updateRevision: history.newest.metadata.name,
     isLeaving: (pod) => !alive.has(pod),
     isAvailable: (pod) => isRunningAndReady(pod) && availableInMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0,
   });
-  const partition =
-    set.spec.updateStrategy.type === 'OnDelete' ? 0 : (set.spec.updateStrategy.rollingUpdate?.partition ?? 0);
+  for (const pod of repair) await repairMember(context, { set, pod }, signal);
+  const { type, rollingUpdate } = set.spec.updateStrategy;
+  // Members below the partition stay with the template that they had. Without one, so do those that the update has not reached.
+  const unreached = [...alive].filter((pod) => revisionOfPod(pod) === current.metadata.name).length;
+  const partition = type === 'OnDelete' ? 0 : (rollingUpdate?.partition ?? unreached);
   const wanted: Pod[] = [];
   for (const ordinal of create) {
     if (!(await ensureClaims(context, { set, ordinal }, signal))) continue;
-    // Members below the partition stay with the template that they had.
     const revision = ordinal - firstOrdinal(set) < partition ? current : history.newest;
     wanted.push(memberPod(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name }));
   }
   const removal = await writer.remove(set, remove, signal);
   const { failure: creation } = await writer.create(set, wanted, signal);
   return { changed: create.length + remove.length > 0, failure: removal ?? creation };
+}
+
+async function repairMember(
+  context: ControllerContext,
+  { set, pod }: { readonly set: StatefulSet; readonly pod: Pod },
+  signal: AbortSignal,
+): Promise<void> {
+  const hasNewOwners = await settleOwners(context, { set, pod }, signal);
+  if (!isWithin(set, ordinalOf(set, pod))) return;
+  const relabeled = withIdentity(set, pod);
+  if (relabeled) await context.client.resource(pods).update(relabeled, { signal });
+  if (!relabeled && !hasNewOwners) return;
+  const message = `update Pod ${pod.metadata.name} in StatefulSet ${set.metadata.name} successful`;
+  context.recorder.record(set, { type: 'Normal', reason: 'SuccessfulUpdate', message });
 }
 
 async function writeStatus(

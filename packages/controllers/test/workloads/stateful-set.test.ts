@@ -1,4 +1,4 @@
-import { type StatefulSet, controllerRevisions, persistentVolumeClaims, pods, statefulSets } from '@flotilla/api';
+import { type StatefulSet, controllerRevisions, events, persistentVolumeClaims, pods, statefulSets } from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { type Cluster, clusterWith, webDeployment } from '../support/cluster.ts';
 
@@ -77,6 +77,27 @@ for (const [podManagementPolicy, stalled] of [
   });
 }
 
+t.test('without maxUnavailable, only the members after it can hold up the update of a member', async (t) => {
+  const cluster = await startSet(t, { podManagementPolicy: 'Parallel' }, { isReady: false });
+  await change(cluster, newImage);
+  t.equal(await members(cluster), '0:1 1:1 2:2');
+  cluster.kubelet.ready = ({ metadata }) => metadata.name === 'web-2';
+  await settle(cluster);
+  t.equal(await members(cluster), '0:1 1:2 2:2');
+});
+
+t.test('without rollingUpdate, a member that a stalled update has not reached keeps its template', async (t) => {
+  const cluster = await startSet(t, { updateStrategy: { type: 'RollingUpdate' } });
+  cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
+  await change(cluster, newImage);
+  await cluster.client.resource(pods).delete({ ...at, name: 'web-0' });
+  await settle(cluster);
+  t.equal(await members(cluster), '0:1 1:1 2:2');
+  cluster.kubelet.ready = () => true;
+  await settle(cluster);
+  t.equal(await members(cluster), '0:2 1:2 2:2');
+});
+
 t.test('a percentage of unavailable members is rounded down', async (t) => {
   const updateStrategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: '50%' } };
   const cluster = await startSet(t, { podManagementPolicy: 'Parallel', updateStrategy });
@@ -110,6 +131,19 @@ t.test('whenDeleted: Delete keeps all claims until the set goes', async (t) => {
   await cluster.client.resource(statefulSets).delete(at);
   await settle(cluster);
   t.same(await claims(cluster), []);
+});
+
+t.test('a new retention policy reaches the claims in order, with an event for each member', async (t) => {
+  const cluster = await startSet(t, { volumeClaimTemplates });
+  cluster.kubelet.ready = ({ metadata }) => metadata.name !== 'web-1';
+  await cluster.client.resource(pods).delete({ ...at, name: 'web-1' });
+  await settle(cluster);
+  await change(cluster, { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' } });
+  const { items } = await cluster.client.resource(events).list();
+  t.same(
+    items.filter(({ reason }) => reason === 'SuccessfulUpdate').map(({ message }) => message),
+    ['update Pod web-0 in StatefulSet web successful'],
+  );
 });
 
 for (const [propagationPolicy, left] of [
