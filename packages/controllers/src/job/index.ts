@@ -165,21 +165,19 @@ async function writeStatus(
 ): Promise<Job | undefined> {
   const now = timestamp(nowMs);
   const { count, outcome } = told;
-  const suspended = job.spec.suspend === true;
   const wasSuspended = conditionOf(job, 'Suspended') !== undefined;
+  const suspended = job.spec.suspend === true && (wasSuspended || !outcome);
   const active = owned.filter(isActive);
   const terminating = owned.filter((pod) => isTerminating(pod) && !isFinished(pod));
   // The final condition is written when no pod runs any more and all are counted.
   const isEnd = outcome !== undefined && active.length + terminating.length === 0 && count.isSettled;
-  const begins = !suspended && (job.status?.startTime === undefined || wasSuspended);
   const conditions = withConditions(job, { outcome, isEnd, now });
   const status = {
     ...count.status,
     active: active.length,
     ready: active.filter(isReady).length,
     terminating: terminating.length,
-    ...(begins && { startTime: now }),
-    ...(suspended && { startTime: undefined }),
+    startTime: startTimeOf(job, { outcome, now }),
     ...(isEnd && outcome.type === 'Complete' && { completionTime: now }),
     ...(conditions.length > 0 && { conditions }),
   };
@@ -203,6 +201,16 @@ async function writeStatus(
     if (!isNotFound(error)) throw error;
     return undefined;
   }
+}
+
+/** A suspended job loses its start time. But the API server lets no job end without one, unless it had nothing to do. */
+function startTimeOf(
+  job: Job,
+  { outcome, now }: { readonly outcome: Outcome | undefined; readonly now: string },
+): string | undefined {
+  const { startTime = now } = job.status ?? {};
+  if (job.spec.suspend === true) return outcome && job.spec.completions !== 0 ? startTime : undefined;
+  return conditionOf(job, 'Suspended') ? now : startTime;
 }
 
 function withConditions(

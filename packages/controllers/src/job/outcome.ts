@@ -81,7 +81,8 @@ function success(job: Job, pods: readonly Pod[], { succeeded, succeededIndexes }
   const matched = successReached(job, succeededIndexes);
   if (matched !== undefined) return { type: 'Complete', reason: 'SuccessPolicy', message: matched };
   const { completions } = job.spec;
-  const active = pods.some((pod) => !isFinished(pod) && !hasFailed(pod, job));
+  // A suspended job does not wait for its pods: they are being deleted.
+  const active = job.spec.suspend !== true && pods.some((pod) => !isFinished(pod) && !hasFailed(pod, job));
   const enough = completions === undefined ? succeeded > 0 : succeeded >= completions;
   if (!enough || active) return undefined;
   return { type: 'Complete', reason: 'CompletionsReached', message: 'Reached expected number of succeeded pods' };

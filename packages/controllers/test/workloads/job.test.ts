@@ -22,6 +22,11 @@ async function startJob(t: Test, spec: Partial<Job['spec']>, others: readonly st
   return cluster;
 }
 
+async function change({ client, clock }: Cluster, spec: Partial<Job['spec']>): Promise<void> {
+  await client.resource(jobs).patch(at, { type: 'application/merge-patch+json', body: { spec } });
+  await clock.advance(2000);
+}
+
 const indexOf = ({ metadata }: Pod): number => Number(metadata.annotations?.[indexKey] ?? 0);
 
 /** The indexes of the pods that have not ended; a pod without an index counts as 0. */
@@ -206,16 +211,26 @@ t.test('a job goes with its pods when its time after the end is over, which may 
 
 t.test('a suspended job has no pods, loses none as a failure, and goes on when it is resumed', async (t) => {
   const cluster = await startJob(t, { ...indexed, backoffLimit: 0 });
-  const suspend = async (value: boolean): Promise<void> => {
-    const body = { spec: { suspend: value } };
-    await cluster.client.resource(jobs).patch(at, { type: 'application/merge-patch+json', body });
-    await cluster.clock.advance(2000);
-  };
   await end(cluster, { index: 0 });
-  await suspend(true);
+  await change(cluster, { suspend: true });
   t.same(await running(cluster), []);
   t.same(await conditionsOf(cluster), ['Suspended JobSuspended']);
-  await suspend(false);
+  await change(cluster, { suspend: false });
   t.same(await running(cluster), [1, 2]);
   t.same(await conditionsOf(cluster), []);
+});
+
+t.test('a work queue that has had a success completes when it is suspended', async (t) => {
+  const cluster = await startJob(t, { parallelism: 2 });
+  await end(cluster, {});
+  await change(cluster, { suspend: true });
+  t.same(await conditionsOf(cluster), ['SuccessCriteriaMet CompletionsReached', 'Complete CompletionsReached']);
+});
+
+t.test('a job that ends while it is suspended has the start time that the API server demands', async (t) => {
+  const cluster = await startJob(t, indexed);
+  await end(cluster, { index: 0 });
+  await change(cluster, { suspend: true });
+  await change(cluster, { completions: 1, parallelism: 1 });
+  t.match((await cluster.client.resource(jobs).get(at)).status, { startTime: String, completionTime: String });
 });
