@@ -50,8 +50,10 @@ function settle(
   const ended = pods.filter(isFinished);
   const running = pods.filter((pod) => !isFinished(pod));
   if (ended.length > 0) return { create: [], remove: ended };
-  if (running.length === 0) return { create: eligibility.shouldRun && !isVacating ? [node] : [], remove: [] };
-  if (!isRolling || maxSurge === 0) return { create: [], remove: running.slice(1) };
+  const maySurge = isRolling && maxSurge > 0;
+  const hasRoom = maySurge || !isVacating;
+  if (running.length === 0) return { create: eligibility.shouldRun && hasRoom ? [node] : [], remove: [] };
+  if (!maySurge) return { create: [], remove: running.slice(1) };
   const [oldest, ...olds] = running.filter((pod) => !isUpdated(pod));
   const [newest, ...news] = running.filter(isUpdated);
   const isReplaced = oldest !== undefined && newest !== undefined && isAvailable(newest);

@@ -98,6 +98,8 @@ export function createPodWriter(
       close();
       // The namespace is being deleted, so the owner will be deleted too.
       if (isNamespaceTerminating(error)) return undefined;
+      // As in Kubernetes, a taken name is no warning: the pod of a previous owner may still be terminating.
+      if (isAlreadyExists(error)) throw error;
       const message = texts.notCreated(owner, pod, messageOf(error));
       recorder.record(owner, { type: 'Warning', reason: 'FailedCreate', message });
       throw error;

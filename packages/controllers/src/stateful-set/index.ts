@@ -112,8 +112,10 @@ async function advance(
     const revision = ordinal - firstOrdinal(set) < partition ? current : history.newest;
     wanted.push(memberPod(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name }));
   }
-  const removal = await writer.remove(set, remove, signal);
   const { failure: creation } = await writer.create(set, wanted, signal);
+  // Surplus pods stay while a member can't be created.
+  const removable = creation ? remove.filter((pod) => isWithin(set, ordinalOf(set, pod))) : remove;
+  const removal = await writer.remove(set, removable, signal);
   return { changed: create.length + remove.length > 0, failure: removal ?? creation };
 }
 

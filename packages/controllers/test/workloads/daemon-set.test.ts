@@ -3,7 +3,7 @@ import type { Pod } from '@flotilla/api';
 import t from 'tap';
 import { planNext } from '../../dist/daemon-set/plan.js';
 
-/** @param nodes name → the pods there, such as `old` or `new unready`. The node `tainted` takes no new pods. */
+/** @param nodes name → the pods there, such as `old` or `new unready`. The node `tainted` takes no new pods, and on `vacating` one is being deleted. */
 function nextStep(nodes: Readonly<Record<string, readonly string[]>>, { maxSurge = 0, maxUnavailable = 0 }): object {
   const podOf = (nodeName: string, name: string): Pod => ({
     apiVersion: 'v1',
@@ -15,6 +15,7 @@ function nextStep(nodes: Readonly<Record<string, readonly string[]>>, { maxSurge
     places: Object.entries(nodes).map(([node, names]) => ({
       node,
       eligibility: { shouldRun: node !== 'tainted', mayStay: true },
+      isVacating: node === 'vacating',
       pods: names.map((name) => podOf(node, name)),
     })),
     maxSurge,
@@ -41,6 +42,11 @@ t.test('with a surge the old pod goes when the new one is available, on maxSurge
   t.same(nextStep({ a: ['old'], b: ['old'] }, one), { create: ['a'], remove: [] });
   t.same(nextStep({ a: ['old', 'new unready'], b: ['old'] }, one), { create: [], remove: [] });
   t.same(nextStep({ a: ['old', 'new'], b: ['old'] }, one), { create: [], remove: ['old on a'] });
+});
+
+t.test('only with a surge does a new pod start beside one that is being deleted', async (t) => {
+  t.same(nextStep({ vacating: [] }, { maxUnavailable: 1 }), { create: [], remove: [] });
+  t.same(nextStep({ vacating: [] }, { maxSurge: 1 }), { create: ['vacating'], remove: [] });
 });
 
 t.test('a surge makes no pod for a node that takes none, and so is not held up by it', async (t) => {

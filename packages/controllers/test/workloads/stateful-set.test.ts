@@ -113,6 +113,15 @@ t.test('members are numbered from ordinals.start, and follow it', async (t) => {
   t.equal(await members(cluster), '3:1 4:1 5:1');
 });
 
+t.test("a surplus member stays while another's name is taken, which is no warning", async (t) => {
+  const cluster = await startSet(t, { podManagementPolicy: 'Parallel', replicas: 1 });
+  const stranger = { metadata: { ...at, name: 'web-1' }, spec: newImage.template.spec };
+  await cluster.client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', ...stranger });
+  await change(cluster, { ordinals: { start: 1 } });
+  t.equal(await members(cluster), '0:1 1:2');
+  t.notOk((await cluster.client.resource(events).list()).items.some(({ type }) => type === 'Warning'));
+});
+
 t.test('whenScaled: Delete takes the claims of members that are scaled away, and no others', async (t) => {
   const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete' };
   const cluster = await startSet(t, { volumeClaimTemplates, persistentVolumeClaimRetentionPolicy });
