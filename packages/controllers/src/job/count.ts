@@ -40,6 +40,8 @@ export function countEnds(job: Job, pods: readonly Pod[]): Count {
   const indexed = isIndexed(job);
   const succeededIndexes = parseIndexes(status.completedIndexes, job.spec.completions);
   const failedIndexes = parseIndexes(status.failedIndexes, job.spec.completions);
+  // The pods that a failed job deletes fail no index.
+  const isLost = status.conditions?.some((one) => one.type === 'FailureTarget' && one.status === 'True') === true;
   const noted: Pod[] = [];
   for (const [uid, pod] of tracked) {
     const isKnown = successes.has(uid) || failures.has(uid);
@@ -55,7 +57,7 @@ export function countEnds(job: Job, pods: readonly Pod[]): Count {
       const isLast =
         action === 'FailIndex' ||
         (action !== 'Ignore' && failuresBefore(pod) >= (job.spec.backoffLimitPerIndex ?? Infinity));
-      const isNeeded = index !== undefined && index < (job.spec.completions ?? 0);
+      const isNeeded = !isLost && index !== undefined && index < (job.spec.completions ?? 0);
       if (isNeeded && isLast && !succeededIndexes.has(index)) failedIndexes.add(index);
       if (action !== 'Ignore') failures.add(uid);
     } else {

@@ -14,6 +14,7 @@ import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodEventTexts, type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
+import { slowStart } from '../ownership/slow-start.ts';
 import { availableInMs } from '../pod/state.ts';
 import { type RevisionHistory, revisionHistory, templateOf, truncateHistory } from '../revisions/revision-history.ts';
 import { ensureClaims, settleOwners } from './claims.ts';
@@ -106,13 +107,13 @@ async function advance(
   // Members below the partition stay with the template that they had. Without one, so do those that the update has not reached.
   const unreached = [...alive].filter((pod) => revisionOfPod(pod) === current.metadata.name).length;
   const partition = type === 'OnDelete' ? 0 : (rollingUpdate?.partition ?? unreached);
-  const wanted: Pod[] = [];
-  for (const ordinal of create) {
-    if (!(await ensureClaims(context, { set, ordinal }, signal))) continue;
+  const creation = await slowStart(create, async (ordinal) => {
+    if (!(await ensureClaims(context, { set, ordinal }, signal))) return;
     const revision = ordinal - firstOrdinal(set) < partition ? current : history.newest;
-    wanted.push(memberPod(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name }));
-  }
-  const { failure: creation } = await writer.create(set, wanted, signal);
+    const pod = memberPod(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name });
+    const { failure } = await writer.create(set, [pod], signal);
+    if (failure) throw failure;
+  });
   // Surplus pods stay while a member can't be created.
   const removable = creation ? remove.filter((pod) => isWithin(set, ordinalOf(set, pod))) : remove;
   const removal = await writer.remove(set, removable, signal);

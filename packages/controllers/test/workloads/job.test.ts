@@ -131,6 +131,13 @@ t.test('more failed indexes than maxFailedIndexes end the job', async (t) => {
   t.same(await conditionsOf(cluster), failedFor('MaxFailedIndexesExceeded'));
 });
 
+t.test('the pods that a failed job deletes fail no index', async (t) => {
+  const cluster = await startJob(t, { ...indexed, backoffLimitPerIndex: 0, maxFailedIndexes: 0 });
+  await end(cluster, { index: 0, exitCode: 1 });
+  for (const index of await running(cluster)) await end(cluster, { index, exitCode: 137 });
+  t.match((await cluster.client.resource(jobs).get(at)).status, { failed: 3, failedIndexes: /^0$/ });
+});
+
 t.test('the failures of an index are remembered when its failed pods are deleted', async (t) => {
   const cluster = await startJob(t, perIndex);
   await remove(cluster, await end(cluster, { exitCode: 1 }));

@@ -1,4 +1,11 @@
-import { type StatefulSet, controllerRevisions, events, persistentVolumeClaims, pods, statefulSets } from '@flotilla/api';
+import {
+  type StatefulSet,
+  controllerRevisions,
+  events,
+  persistentVolumeClaims,
+  pods,
+  statefulSets,
+} from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { type Cluster, clusterWith, webDeployment } from '../support/cluster.ts';
 
@@ -113,12 +120,12 @@ t.test('members are numbered from ordinals.start, and follow it', async (t) => {
   t.equal(await members(cluster), '3:1 4:1 5:1');
 });
 
-t.test("a surplus member stays while another's name is taken, which is no warning", async (t) => {
-  const cluster = await startSet(t, { podManagementPolicy: 'Parallel', replicas: 1 });
+t.test("while a member's name is taken, surplus members stay and later ones get no claim", async (t) => {
+  const cluster = await startSet(t, { podManagementPolicy: 'Parallel', replicas: 1, volumeClaimTemplates });
   const stranger = { metadata: { ...at, name: 'web-1' }, spec: newImage.template.spec };
   await cluster.client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', ...stranger });
-  await change(cluster, { ordinals: { start: 1 } });
-  t.equal(await members(cluster), '0:1 1:2');
+  await change(cluster, { ordinals: { start: 1 }, replicas: 2 });
+  t.same([await members(cluster), await claims(cluster)], ['0:1 1:2', ['data-web-0', 'data-web-1']]);
   t.notOk((await cluster.client.resource(events).list()).items.some(({ type }) => type === 'Warning'));
 });
 
