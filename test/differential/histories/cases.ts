@@ -10,13 +10,16 @@ import {
   pods,
   replicaSets,
   services,
+  statefulSets,
   storageClasses,
 } from '@flotilla/api';
-import { type Step, create, endTermination, onPod, remove, setTemplate, together } from './steps.ts';
+import { type Step, create, endTermination, onPod, patch, remove, setTemplate, together } from './steps.ts';
 import { type History, claimSpec, jobTemplate, selector, templateOf, yearlyCronJob } from './subjects.ts';
 
 const template = templateOf('one');
 const deployment = (spec: object): Step => create(deployments, 'web', { spec: { selector, template, ...spec } });
+const statefulSet = (spec: object): Step =>
+  create(statefulSets, 'web', { spec: { replicas: 3, serviceName: 'web', selector, template, ...spec } });
 
 const steps: Record<string, History['stepsIn']> = {
   'a stray pod under a budget blocks no eviction': () => [
@@ -42,6 +45,11 @@ const steps: Record<string, History['stepsIn']> = {
     const successPolicy = { rules: [{ succeededIndexes: '0' }] };
     return [create(jobs, 'web', { spec: { ...indexed, successPolicy } }), onPod('succeed', 0)];
   },
+  'a work queue that has had a success completes when it is suspended': () => [
+    create(jobs, 'web', { spec: { parallelism: 2, template: jobTemplate } }),
+    onPod('succeed', 0),
+    patch(jobs, 'web', { spec: { suspend: true } }),
+  ],
   'a Job exceeds its deadline': () => [
     create(jobs, 'web', { spec: { activeDeadlineSeconds: 3, parallelism: 0, template: jobTemplate } }),
   ],
@@ -64,6 +72,16 @@ const steps: Record<string, History['stepsIn']> = {
   'a DaemonSet counts a terminating pod': () => [
     create(daemonSets, 'web', { spec: { selector, template } }),
     onPod('terminate slowly', 0),
+  ],
+  'a parallel StatefulSet replaces its unready members in order': () => [
+    statefulSet({ podManagementPolicy: 'Parallel' }),
+    onPod('lose readiness', 0),
+    setTemplate(statefulSets, 'web', templateOf('never-ready')),
+  ],
+  'a member keeps its template while an update without a partition stalls': () => [
+    statefulSet({ updateStrategy: { type: 'RollingUpdate' } }),
+    setTemplate(statefulSets, 'web', templateOf('never-ready')),
+    onPod('delete', 0),
   ],
   'a claim warns that its class has no provisioner': ({ namespace }) => [
     create(storageClasses, namespace, { provisioner: 'kubernetes.io/no-provisioner' }),

@@ -13,14 +13,17 @@ export interface Difference extends Both<string | undefined> {
 const isAccepted = acceptedUnder('Accepted differences in histories');
 
 /** Kubernetes also records these events when one of its caches lags, so it may have them where Flotilla does not. */
-const eventsOfLostRaces = new Set(['events[MissingJob]', 'events[UnexpectedJob]']);
+const eventsOfLostRaces = /^(CronJob .* events\[(Missing|Unexpected)Job\]|StatefulSet .* events\[FailedUpdate\])$/;
 
-/** These fields of an EndpointSlice depend on how many changes each write of the controller happened to cover. */
-const batchingFields = /^metadata\.generation$|\/last-change-trigger-time$/;
+/** These fields of an EndpointSlice, and of a Deployment's ReplicaSet, depend on how many changes each write happened to cover. */
+const batchingFields = [
+  /^EndpointSlice .*( metadata\.generation|\/last-change-trigger-time)$/,
+  /^ReplicaSet web-HASH.* (metadata\.generation|status\.observedGeneration)$/,
+];
 
 function isLostRace({ object, path, flotilla }: Difference): boolean {
-  if (object.startsWith('EndpointSlice ') && batchingFields.test(path)) return true;
-  return flotilla === undefined && eventsOfLostRaces.has(path);
+  const field = `${object} ${path}`;
+  return batchingFields.some((one) => one.test(field)) || (flotilla === undefined && eventsOfLostRaces.test(field));
 }
 
 export function differencesOf({ real, flotilla }: Both<View>): readonly Difference[] {

@@ -62,7 +62,10 @@ export function viewer(plane: Plane, namespace: string): () => View {
     // Whether Kubernetes fails to count a budget with a pod whose owner is gone depends on the order of events.
     const uids = new Set(objects.map(({ metadata }) => metadata.uid));
     const hasOwnerlessPod = objects.filter(isPod).some((pod) => !uids.has(controllerOf(pod)?.uid ?? pod.metadata.uid));
-    const compared = objects.filter(({ kind }) => !hasOwnerlessPod || kind !== 'PodDisruptionBudget');
+    // Kubernetes races with its garbage collector for the revisions of a StatefulSet that is being deleted: a sync makes the newest again.
+    const isSetDeleted = objects.some(({ kind, metadata }) => kind === 'StatefulSet' && metadata.deletionTimestamp);
+    const ignored = [hasOwnerlessPod && 'PodDisruptionBudget', isSetDeleted && 'ControllerRevision'];
+    const compared = objects.filter(({ kind }) => !ignored.includes(kind));
     const views = compared.map((object) => {
       let text = JSON.stringify(object)
         .replace(/[\da-z-]+/g, (word) => generated.get(word) ?? word)
@@ -70,6 +73,7 @@ export function viewer(plane: Plane, namespace: string): () => View {
       for (const [pattern, replacement] of chance) text = text.replace(pattern, replacement);
       // A budget that cannot be counted keeps the generation of its last count, which may be of a moment without pods.
       if (isUncounted(object)) text = text.replace(/"observedGeneration":\d+/g, '"observedGeneration":null');
+      if (isSetDeleted) text = text.replace(/"current(Revision|Replicas)":[^,}]+/g, '"current$1":null');
       const { apiVersion: _, ...plain } = JSON.parse(text) as KubeObject;
       const fields = new Map([...fieldsOf(plain, ''), ...reasonsOf(object, objects, plane.eventsAbout(object))]);
       return { object, fields, name: `${object.kind} ${plain.metadata.name}`, rank: rankOf(fields) };
