@@ -37,6 +37,8 @@ async function mirror({ plane: { host } }: MixedCluster): Promise<void> {
   const hasAll = async () => (await keysIn(`etcdctl --endpoints=${url}`)) === (await keysIn(etcdctl.join(' ')));
   await until('both stores have the same keys', hasAll, 500);
   await copying.stop();
+  for (const leased of ['events', 'masterleases'])
+    await host.sh(`etcdctl --endpoints=${url} del --prefix /registry/${leased}/`);
   await etcd.stop();
 }
 

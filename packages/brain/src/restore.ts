@@ -105,7 +105,7 @@ export async function saveSurvivor(
 }
 
 /**
- * Writes a snapshot that has only these keys, such as those of an etcd, whose own snapshots have another format.
+ * Writes a snapshot that has only these keys, such as a part of those of a running etcd.
  * @param options.directory an empty one, for the state on its way; the caller removes it
  */
 export async function saveKeys(
