@@ -147,7 +147,10 @@ function reasonsOf(
   all: readonly KubeObject[],
   events: readonly Event[],
 ): readonly (readonly [string, string])[] {
+  // The retries of a budget that cannot be counted may use up its burst of 25 warnings, and a later one is then dropped.
+  const mayBeDropped = events.some(({ reason }) => reason === 'CalculateExpectedPodCountFailed') && 'UnmanagedPods';
   return events
+    .filter(({ reason }) => reason !== mayBeDropped)
     .filter(({ reason = '' }) => lasts[reason]?.(object, all) ?? true)
     .map(({ reason, type = '' }) => [`events[${reason}]`, type]);
 }
