@@ -4,6 +4,7 @@
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
+import { type SecureContext, createSecureContext } from 'node:tls';
 import { messageOf } from '@flotilla/base';
 import { type BearerToken, authorizationOf } from './transport.ts';
 import { isAborted, unreachable } from './unreachable.ts';
@@ -47,8 +48,12 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
   const prefix = url.pathname.replace(/\/$/, '');
   const secure = url.protocol === 'https:';
   const agentOptions = { keepAlive: true, maxSockets, scheduling: 'lifo' as const };
-  const agent = secure ? new https.Agent({ ...agentOptions, ...tlsOptions(tls) }) : new http.Agent(agentOptions);
+  const agent = secure
+    ? new https.Agent({ ...agentOptions, ...(tls?.serverName !== undefined && { servername: tls.serverName }) })
+    : new http.Agent(agentOptions);
   const headers = { accept: 'application/json', 'user-agent': userAgent };
+  // Given the PEM texts instead, the agent would parse them for each socket, and build its pool's key from them for each call.
+  let secureContext: SecureContext | undefined;
 
   const sendOnce = (request: RestRequest): Promise<http.IncomingMessage> =>
     new Promise((resolve, reject) => {
@@ -58,6 +63,7 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
       const bodyHeaders = body && { 'content-type': body.type, 'content-length': Buffer.byteLength(body.text) };
       const call = (secure ? https : http).request({
         ...target,
+        ...(secure && tls && { secureContext: (secureContext ??= contextOf(tls)) }),
         headers: { ...headers, ...(token !== undefined && authorizationOf(token)), ...request.headers, ...bodyHeaders },
         ...(signal && { signal }),
       });
@@ -79,15 +85,13 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
   return { server, send: sendOnce, close: () => agent.destroy() };
 }
 
-function tlsOptions(tls: RestTls | undefined): https.AgentOptions {
-  if (!tls) return {};
+function contextOf(tls: RestTls): SecureContext {
   const buffer = (pem: string | Uint8Array): Buffer => Buffer.from(pem);
-  return {
+  return createSecureContext({
     ca: buffer(tls.ca),
     ...(tls.cert !== undefined && { cert: buffer(tls.cert) }),
     ...(tls.key !== undefined && { key: buffer(tls.key) }),
-    ...(tls.serverName !== undefined && { servername: tls.serverName }),
-  };
+  });
 }
 
 /** An IPv6 literal without its brackets. */
