@@ -3,10 +3,11 @@
  * is bound to them counts as running, if it fits. One watch of pods and one of nodes serve them all. A single node watches only
  * its own objects, so a kubelet's credential is enough for it.
  */
-import { type Node, type Pod, type PodStatus, nodes, pods } from '@flotilla/api';
+import { type Node, type Pod, type PodStatus, nodes, pods as podKind } from '@flotilla/api';
 import {
   type ApiClient,
   type Requeue,
+  type ResourceType,
   type WorkQueue,
   createInformer,
   createWorkQueue,
@@ -28,6 +29,7 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import { Admissions } from './admissions.ts';
+import { cachedPodOf } from './cached-pods.ts';
 import { createLeaseKeeper, spread } from './heartbeats.ts';
 import { type Machine, hostIpOf, nodeConditions, nodeObject } from './node.ts';
 import { defaults } from './options.ts';
@@ -63,6 +65,9 @@ export interface SimulatedNodes extends Running {
 /** How many writes are under way at a time, of each sort. */
 const workers = 64;
 
+/** Without the model, the client does not search each pod for lists that are null. None of those is read here. */
+const pods: ResourceType<Pod> = { ...podKind, model: undefined };
+
 export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNodes {
   const { client, clock = systemClock, randomness = systemRandomness, logger = silentLogger } = options;
   const { leaseDurationSeconds = defaults.leaseDurationSeconds } = options;
@@ -76,7 +81,11 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
       ? { nodes: `metadata.name=${names[0]}`, pods: `spec.nodeName=${names[0]}` }
       : { nodes: '', pods: 'spec.nodeName!=' };
   const nodeCache = createInformer<Node>(client, nodes, { ...common, fieldSelector: selectors.nodes });
-  const podCache = createInformer<Pod>(client, pods, { ...common, fieldSelector: selectors.pods });
+  const podCache = createInformer<Pod>(client, pods, {
+    ...common,
+    fieldSelector: selectors.pods,
+    transform: cachedPodOf,
+  });
   const leaseKeeper = createLeaseKeeper(client, { clock, leaseDurationSeconds });
   const timetable = createTimetable(clock, randomness);
   const admissions = new Admissions();
