@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long test-times other-nodes tools bench bench-api bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down build check test test-long test-times other-nodes tools bench bench-kubernetes bench-api bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -110,9 +110,13 @@ bench: build $(NODE24) ## measure a whole cluster, and the store beside etcd
 	node bench/dist/main.js
 	node bench/dist/store/main.js --node $(NODE24) --node node
 
-# The API server beside the real API machinery, in turns.
-bench-api: build $(NODE24) ## measure the API server beside Kubernetes' own code
-	node dist-test/tools/build.js apiextensions-apiserver etcd
+# bench/README.md has the rows and the variables.
+bench-kubernetes: build $(NODE24) $(foreach release,$(or $(NODES),20),$(call node,$(release))) ## race a whole control plane against Kubernetes (ROWS=rollout NODES=24)
+	node dist-test/tools/build.js kubernetes etcd
+	$(NODE24) bench/dist/kubernetes/main.js
+
+bench-api: build $(NODE24) ## measure the API server beside kube-apiserver
+	node dist-test/tools/build.js kubernetes etcd
 	$(NODE24) bench/dist/api/main.js
 
 # The workloads of Kubernetes' scheduler_perf, through the API server and the store. ROWS="SchedulingBasic …" chooses some; SCALE=0.02 tries them out.
@@ -125,9 +129,9 @@ bench-capacity: build ## right-sizing and reclamation on Google's usage trace (T
 bench-grpc: build ## measure the client on our gRPC engine beside @grpc/grpc-js
 	node bench/dist/main.js grpc-engines
 
-# Draws the store's results as one SVG.
-bench-report: build ## draw the figures that make bench kept
+bench-report: build ## draw the figures that make bench and make bench-kubernetes kept
 	node bench/dist/store/draw.js
+	node bench/dist/kubernetes/draw.js
 
 # Where the leader's time goes under puts: a table and a flame graph.
 profile: build $(NODE24) ## show where the CPU time of a put goes

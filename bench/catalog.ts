@@ -9,7 +9,6 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   memory: () => import('./memory.ts'),
   idle: () => import('./idle.ts'),
   stop: () => import('./stop.ts'),
-  deployments: () => import('./controllers/deployments.ts'),
   namespace: () => import('./controllers/namespace.ts'),
   'idle-controllers': () => import('./controllers/idle.ts'),
   'hand-over': () => import('./controllers/hand-over.ts'),

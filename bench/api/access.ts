@@ -42,7 +42,7 @@ async function bindReaders(connect: () => Promise<Connection>, count: number): P
   );
 }
 
-async function measureDecisions({ plain, plainAs }: Sides, rounds: Rounds): Promise<void> {
+async function measureDecisions({ plain: { ours: plain }, plainAs }: Sides, rounds: Rounds): Promise<void> {
   await bindReaders(plain.connect, bindings);
   const reader = await plainAs({ commonName: 'reader-0' });
 

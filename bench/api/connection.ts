@@ -76,6 +76,11 @@ export class Connection {
     });
   }
 
+  /** Fails the call in flight. */
+  abort(error: Error): void {
+    this.#socket.destroy(error);
+  }
+
   close(): void {
     this.#reject = undefined;
     this.#socket.destroy();

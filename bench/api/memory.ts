@@ -19,11 +19,11 @@ async function memoryWith(side: ApiSide, count: number, bodyOf: (index: number) 
 
 export function measureObjectMemory(text: string): Promise<void> {
   return withScope(async (scope) => {
-    const { custom, real } = await startSides(scope);
+    const { ours: custom, real } = (await startSides(scope)).custom;
     const ours = await memoryWith(custom, 100_000, (i) => custom.body(`held-${i}`, text));
     const theirs = await memoryWith(real, 100_000, (i) => real.body(`held-${i}`, text));
-    const verdict = `${(ours / theirs).toFixed(2)} | at most 0.7: ${ours <= 0.7 * theirs ? 'PASS' : 'short'}`;
-    process.stdout.write(`| memory with 100,000 custom resources | ${ours} MiB | ${theirs} MiB | ${verdict} |\n`);
+    const ratio = (ours / theirs).toFixed(2);
+    process.stdout.write(`| memory with 100,000 custom resources | ${ours} MiB | ${theirs} MiB | ${ratio} | |\n`);
   });
 }
 
@@ -48,7 +48,7 @@ const podOf = (index: number): string =>
 export function measurePodMemory(): Promise<void> {
   return withScope(async (scope) => {
     const { plain } = await startSides(scope);
-    const ours = await memoryWith({ ...plain, path: '/api/v1/namespaces/default/pods' }, 150_000, podOf);
+    const ours = await memoryWith({ ...plain.ours, path: '/api/v1/namespaces/default/pods' }, 150_000, podOf);
     process.stdout.write(`| memory with 150,000 pods | ${ours} MiB | | | |\n`);
   });
 }

@@ -1,17 +1,13 @@
 /**
- * The two API servers that are compared, each on three members of its own store and with no other clients: ours with config maps and with
- * custom resources that look like them, and `apiextensions-apiserver`, the code that kube-apiserver runs on, on etcd 3.7, with the same
- * custom resources. Both speak TLS to their clients. Both stores speak clear text, to their server and among their members.
+ * The two API servers that are compared, ours and kube-apiserver, each on three members of its own store and with no other component
+ * beside it. Both speak TLS to their clients. Both stores speak clear text, to their server and among their members.
  */
-import { join } from 'node:path';
-import { loadKubeconfig } from '@flotilla/api-client';
+import type { ConnectionOptions } from 'node:tls';
 import type { Subject } from '@flotilla/base/certificate';
-import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
+import { type Teardown, startCluster } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
-import { startExtensionServer } from '#tools/extension-server.js';
-import { programPath } from '#tools/programs.js';
-import { etcd, startMembers } from '../members.ts';
-import { type Tls, tlsOf } from './client-tls.ts';
+import { connectionOptionsOf, startKubernetes } from '../kubernetes/control-planes.ts';
+import { tlsOf } from './client-tls.ts';
 import { Connection, openWatch } from './connection.ts';
 
 export interface ApiSide {
@@ -27,31 +23,37 @@ export interface ApiSide {
   watch(resourceVersion: string, onEvent: () => void): Promise<{ close(): void }>;
 }
 
-export interface Sides {
-  /** Ours, with config maps. */
-  readonly plain: ApiSide;
-  /** The same for another user than the administrator. */
-  plainAs(subject: Subject): Promise<ApiSide>;
-  /** Ours, with custom resources. */
-  readonly custom: ApiSide;
+interface Pair {
+  readonly ours: ApiSide;
   readonly real: ApiSide;
+}
+
+export interface Sides {
+  /** With ConfigMaps. */
+  readonly plain: Pair;
+  /** With custom resources of the same shape. */
+  readonly custom: Pair;
+  /** Ours with ConfigMaps, for another user than the administrator. */
+  plainAs(subject: Subject): Promise<ApiSide>;
 }
 
 export async function startSides(scope: Teardown): Promise<Sides> {
   const alone = { apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
   const cluster = await startCluster(scope, { ...alone, storeTls: false });
-  const { tls: { ca = '', cert = '', key = '' } = {} } = await loadKubeconfig(cluster.kubeconfig);
-  // The server itself, as on the other side, and not what forwards to any that lives.
-  const server = `https://${cluster.running().apiServers[0]?.endpoint}`;
-  const tls = { ca: Buffer.from(ca), cert: Buffer.from(cert), key: Buffer.from(key) };
-  const place = { pid: cluster.pidOf('apiserver-1'), server: new URL(server), tls };
-  const custom = side('Flotilla, custom resources', customKind, place);
-  await untilDefined(custom);
+  const ours = { pid: cluster.pidOf('apiserver-1'), options: await connectionOptionsOf(cluster.kubeconfig) };
+  const peer = await startKubernetes(scope, { members: 3, isApiServerOnly: true });
+  const real = { pid: peer.processes().at(-1)?.pid ?? 0, options: await connectionOptionsOf(peer.kubeconfig) };
+  const pairOf = (kind: typeof configMap): Pair => ({
+    ours: side('Flotilla', kind, ours),
+    real: side('Kubernetes', kind, real),
+  });
+  const custom = pairOf(customKind);
+  await Promise.all([custom.ours, custom.real].map(untilDefined));
   return {
-    plain: side('Flotilla', configMap, place),
-    plainAs: async (subject) => side('Flotilla', configMap, { ...place, tls: await tlsOf(subject, cluster) }),
+    plain: pairOf(configMap),
     custom,
-    real: await startReal(scope, cluster, tls),
+    plainAs: async (subject) =>
+      side('Flotilla', configMap, { ...ours, options: { ...ours.options, ...(await tlsOf(subject, cluster)) } }),
   };
 }
 
@@ -64,13 +66,10 @@ const customKind = {
 
 interface Place {
   readonly pid: number;
-  readonly server: URL;
-  readonly tls: Tls;
+  readonly options: ConnectionOptions;
 }
 
-function side(name: string, { apiVersion, kind, path }: typeof customKind, { pid, server, tls }: Place): ApiSide {
-  // The real one makes its own certificate.
-  const options = { host: server.hostname, port: Number(server.port), ...tls, rejectUnauthorized: false };
+function side(name: string, { apiVersion, kind, path }: typeof customKind, { pid, options }: Place): ApiSide {
   return {
     name,
     pid,
@@ -80,23 +79,6 @@ function side(name: string, { apiVersion, kind, path }: typeof customKind, { pid
     watch: (resourceVersion, onEvent) =>
       openWatch(options, `${path}?watch=true&resourceVersion=${resourceVersion}`, onEvent),
   };
-}
-
-async function startReal(scope: Teardown, { directory }: Cluster, tls: Tls): Promise<ApiSide> {
-  const store = await startMembers(scope, etcd(programPath('etcd')));
-  const server = await startExtensionServer({
-    folder: join(directory, 'real'),
-    etcdServers: store.endpoints.map((endpoint) => `http://${endpoint}`),
-    trust: { clientCa: tls.ca },
-  });
-  scope.teardown(() => server.stop());
-  const real = side('Kubernetes', customKind, {
-    pid: server.process.pid ?? 0,
-    server: new URL(`https://127.0.0.1:${server.port}`),
-    tls,
-  });
-  await untilDefined(real);
-  return real;
 }
 
 function untilDefined(side: ApiSide): Promise<void> {

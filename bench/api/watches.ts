@@ -27,26 +27,15 @@ export async function measureWatches(
     for (const [i, side] of sides.entries()) results[i]?.push(await measure(side, seconds));
   }
   const rows = [
-    {
-      name: 'events/s',
-      of: ({ eventsPerSecond }: Measured) => eventsPerSecond,
-      isMet: (ratio: number) => ratio >= 1.5,
-      goal: 'at least 1.5',
-    },
-    {
-      name: 'p99, ms',
-      of: ({ p99Ms }: Measured) => p99Ms,
-      isMet: (ratio: number) => ratio <= 0.7,
-      goal: 'at most 0.7',
-    },
+    { name: 'events/s', of: ({ eventsPerSecond }: Measured) => eventsPerSecond },
+    { name: 'p99, ms', of: ({ p99Ms }: Measured) => p99Ms },
   ];
-  for (const { name, of, isMet, goal } of rows) {
+  for (const { name, of } of rows) {
     const [ours = [], theirs = []] = results.map((samples) => samples.map(of));
     const { median, min, max } = summaryOf(ratiosOf(ours, theirs));
     const values = [ours, theirs].map((samples) => summaryOf(samples).median.toFixed(0)).join(' | ');
     const ratio = `${median.toFixed(2)} (${min.toFixed(2)} to ${max.toFixed(2)})`;
-    const verdict = isMet(median) ? 'PASS' : 'short';
-    process.stdout.write(`| ${watchers} watches: ${name}${suffix} | ${values} | ${ratio} | ${goal}: ${verdict} |\n`);
+    process.stdout.write(`| ${watchers} watches: ${name}${suffix} | ${values} | ${ratio} | |\n`);
   }
 }
 

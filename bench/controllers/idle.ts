@@ -1,12 +1,17 @@
 /** The cost of controllers that have nothing to do, with 100 nodes and 3,000 pods. The goals: under 2 % of a core, and heartbeats only. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { deployments } from '@flotilla/api';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import { activityOf } from '#e2e/support/processes.js';
 import { withScope } from '#e2e/support/scope.js';
+import { until } from '#e2e/support/until.js';
 import type { Benchmark } from '../benchmark.ts';
+import { callAll, deploymentOf, followReadyPods } from '../kubernetes/workloads.ts';
 import { Samples } from '../samples.ts';
-import { podsPerDeployment, rollOut, startSimulatedCluster } from './simulated-cluster.ts';
+import { numbered } from '../scheduler/copies.ts';
+import { startSimulatedCluster } from './simulated-cluster.ts';
 
+const podsPerDeployment = 15;
 /** The events about the rollout are written some time after it. */
 const settleMs = 120_000;
 /** As long as the period of discovery, so that each sample has one. */
@@ -20,7 +25,11 @@ export const benchmark: Benchmark = {
       const { cluster, api } = await startSimulatedCluster(scope, { nodeCount });
       const store = createEtcdClient(cluster.store);
       scope.teardown(() => store.close());
-      await rollOut(api, count);
+      const ready = followReadyPods(scope, api, [deployments]);
+      await callAll(numbered('load', count), (name) =>
+        api.resource(deployments).create(deploymentOf({ namespace: 'default', name }, podsPerDeployment)),
+      );
+      await until('all pods are Ready', () => ready.count() === count * podsPerDeployment);
       await delay(settleMs);
       const pid = cluster.pidOf('controllers-1');
       const size = `${nodeCount} nodes, ${count * podsPerDeployment} pods`;

@@ -3,7 +3,9 @@ import { configMaps, namespaces } from '@flotilla/api';
 import { withScope } from '#e2e/support/scope.js';
 import { until } from '#e2e/support/until.js';
 import type { Benchmark } from '../benchmark.ts';
-import { createMany, startSimulatedCluster } from './simulated-cluster.ts';
+import { callAll } from '../kubernetes/workloads.ts';
+import { numbered } from '../scheduler/copies.ts';
+import { startSimulatedCluster } from './simulated-cluster.ts';
 
 const namespace = 'full';
 const content = { apiVersion: 'v1', kind: 'ConfigMap', data: { text: 'x'.repeat(200) } } as const;
@@ -19,7 +21,7 @@ export const benchmark: Benchmark = {
       const samples: number[] = [];
       for (let run = 0; run < runs; run++) {
         await resource.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace }, spec: {} });
-        await createMany(count, (name) =>
+        await callAll(numbered('load', count), (name) =>
           api.resource(configMaps).create({ ...content, metadata: { name, namespace } }),
         );
         say(`deleting ${count} objects`);

@@ -60,8 +60,7 @@ async function storePods(clients: Clients, { namespace, template, ...series }: P
   await storeCopies(clients, pods, { ...series, model: (name) => podOf(name, namespace, template) });
 }
 
-/** @returns the names of the nodes */
-export async function fill(clients: Clients, workload: Workload): Promise<readonly string[]> {
+export async function fill(clients: Clients, workload: Workload): Promise<void> {
   const { client } = clients;
   const { initial = [], initialNamespaces: spaces = 1, waiting, measured } = workload;
   const spaceOf = (index: number): string => (spaces === 1 ? initialNamespace : `init-${index % spaces}`);
@@ -110,5 +109,4 @@ export async function fill(clients: Clients, workload: Workload): Promise<readon
       template: set.template,
     });
   }
-  return made;
 }

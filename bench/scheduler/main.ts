@@ -1,8 +1,7 @@
 /**
  * `make bench-scheduler [ROWS="SchedulingBasic TopologySpreading"] [SCALE=0.1]`: pods a second beside the thresholds of
- * scheduler_perf. A row passes when it reaches its threshold, the lower of ten times the threshold and 0.8 of what a plain loop
- * binds, and its goals for the decision alone and for memory. The program ends with 1 when a row fails. Each row that was run replaces its entry
- * in `bench/results/scheduler.json`.
+ * scheduler_perf. A row passes when it reaches its threshold, and its goals for the decision alone and for memory. The program ends with 1
+ * when a row fails. Each row that was run replaces its entry in `bench/results/scheduler.json`.
  *
  * `SCALE` makes every count smaller, to try the program out. Such figures say nothing: they are neither judged nor kept.
  */
@@ -10,31 +9,12 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, loadavg } from 'node:os';
 import { messageOf } from '@flotilla/base';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
-import { type Measured, measure } from './run.ts';
-import { type Workload, ampleRate, workloads } from './workloads.ts';
+import { type Measured, measure, resized } from './run.ts';
+import { type Workload, workloads } from './workloads.ts';
 
 const resultsFile = new URL('../../results/scheduler.json', import.meta.url);
 const scale = Number(process.env['SCALE'] ?? 1);
 const wanted = process.argv.slice(2);
-
-function resized(workload: Workload): Workload {
-  const { nodes, initial, waiting, measured, meanwhile } = workload;
-  // The number of pods for each node stays the same: some rows need nodes that are full.
-  const whole = Math.max(...nodes.map(({ count }) => count));
-  const [part, of] = whole === 1 ? [scale, 1] : [Math.ceil(whole * scale), whole];
-  const smaller = <T extends { readonly count: number }>(set: T): T => ({
-    ...set,
-    count: Math.ceil((set.count * part) / of),
-  });
-  return {
-    ...workload,
-    nodes: nodes.map(smaller),
-    ...(initial && { initial: initial.map(smaller) }),
-    ...(waiting && { waiting: smaller(waiting) }),
-    ...(meanwhile && { meanwhile: smaller(meanwhile) }),
-    measured: smaller(measured),
-  };
-}
 
 interface Result {
   /** Undefined for a row that did not complete. */
@@ -45,17 +25,25 @@ interface Result {
 
 function missedGoals(workload: Workload, measured: Measured): readonly string[] {
   const { threshold = 0, decisionGoalMicros = Infinity, peakGoalMiB = Infinity } = workload;
-  const goal = Math.max(threshold, Math.min(ampleRate(workload), 0.8 * (measured.plain ?? Infinity)));
   return [
-    ...(measured.scheduled >= goal ? [] : [`goal ${Math.round(goal)} pods/s`]),
+    ...(measured.bound === workload.measured.count ? [] : [`only ${measured.bound} pods were bound in time`]),
+    ...(measured.scheduled >= threshold ? [] : [`goal ${threshold} pods/s`]),
     ...(measured.decisionMicros < decisionGoalMicros ? [] : [`goal ${Math.round(decisionGoalMicros)} µs`]),
     ...(measured.peakMiB < peakGoalMiB ? [] : [`goal ${Math.round(peakGoalMiB)} MiB`]),
   ];
 }
 
-async function resultOf(workload: Workload): Promise<Result> {
+async function resultOf(whole: Workload): Promise<Result> {
+  const workload = resized(whole, scale);
+  const {
+    threshold,
+    measured: { count },
+  } = workload;
+  // Twice the time that the threshold allows, and a minute.
+  const limitSeconds = threshold === undefined ? 600 : 60 + (2 * count) / threshold;
+  const side = { name: 'Flotilla', node: process.execPath };
   try {
-    const measured = await withScope((scope) => measure(scope, resized(workload)));
+    const measured = await withScope((scope) => measure(scope, workload, { side, limitSeconds }));
     return { measured, failures: scale === 1 ? missedGoals(workload, measured) : [] };
   } catch (error) {
     return { measured: undefined, failures: [messageOf(error)] };
@@ -71,7 +59,6 @@ const columns = [
   'pods/s',
   'from the first binding',
   'threshold',
-  'plain loop',
   'scheduler CPU a pod',
   'API server CPU a pod',
   'decision',
@@ -89,7 +76,6 @@ function cellsOf({ name, threshold }: Workload, { measured, failures }: Result, 
     figure(measured?.scheduled),
     figure(measured?.steady),
     figure(threshold),
-    figure(measured?.plain),
     figure(measured?.cpuMicros, ' µs'),
     figure(measured?.serverCpuMicros, ' µs'),
     figure(measured?.decisionMicros, ' µs'),

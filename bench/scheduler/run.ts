@@ -1,41 +1,69 @@
 /**
  * One workload on a cluster of its own, as upstream has it: a store of one member, one API server, one scheduler, and nodes that exist as
  * objects. All pods are there before the scheduler starts. The clock runs from the moment when the scheduler leads to the last binding.
- * A plain loop of bindings runs on the same cluster afterwards.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pods } from '@flotilla/api';
-import { type ApiClient, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
+import { type Pod, pods } from '@flotilla/api';
+import { type ApiClient, bindPod, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
 import { createEtcdClient } from '@flotilla/etcd-client';
-import { type Teardown, startCluster } from '#e2e/support/cluster.js';
+import type { Teardown } from '#e2e/support/cluster.js';
+import { until } from '#e2e/support/until.js';
+import { type Side, startFlotilla } from '../kubernetes/control-planes.ts';
+import { secondsSince } from '../kubernetes/row.ts';
 import { cpuSecondsOf, peakRssMiB } from '../proc.ts';
-import { bindingsOf, versionNow } from './bindings.ts';
 import type { Changes } from './changes.ts';
+import { type Clients, numbered, removeCopies, storeCopies } from './copies.ts';
 import { fill } from './fill.ts';
-import { plainRate } from './plain-loop.ts';
-import { type SchedulerProcess, startSchedulerProcess } from './scheduler-process.ts';
-import { initialNamespace } from './templates.ts';
-import { directKubeconfig, pauseSupervisor } from './without-supervisor.ts';
-import { type Workload, ampleRate } from './workloads.ts';
+import { startScheduler } from './scheduler-process.ts';
+import { initialNamespace, measuredNamespace, podOf, templates } from './templates.ts';
+import type { Workload } from './workloads.ts';
 
 export interface Measured {
+  /** Fewer than the measured pods if time ran out. */
+  readonly bound: number;
   /** Pods a second. The time in which the new leader builds its node table and its queue counts too. */
   readonly scheduled: number;
   /** Pods a second from the first binding to the last, as upstream counts. */
   readonly steady: number;
-  /** Bindings a second of the plain loop; undefined where no goal depends on them. */
-  readonly plain: number | undefined;
   /** CPU time of the scheduler for a pod while the clock runs, microseconds. */
   readonly cpuMicros: number;
   /** The same of the API server. */
   readonly serverCpuMicros: number;
   /** The peak of the scheduler's resident memory. */
   readonly peakMiB: number;
+  /** The mean time of a decision, including the time in which other processes had the CPU. */
   readonly decisionMicros: number;
 }
 
-const warmUpPods = 10_000;
+/** Makes every count smaller. */
+export function resized(workload: Workload, scale: number): Workload {
+  const { nodes, initial, waiting, measured, meanwhile } = workload;
+  // The number of pods for each node stays the same: some rows need nodes that are full.
+  const whole = Math.max(...nodes.map(({ count }) => count));
+  const [part, of] = whole === 1 ? [scale, 1] : [Math.ceil(whole * scale), whole];
+  const smaller = <T extends { readonly count: number }>(set: T): T => ({
+    ...set,
+    count: Math.ceil((set.count * part) / of),
+  });
+  return {
+    ...workload,
+    nodes: nodes.map(smaller),
+    ...(initial && { initial: initial.map(smaller) }),
+    ...(waiting && { waiting: smaller(waiting) }),
+    ...(meanwhile && { meanwhile: smaller(meanwhile) }),
+    measured: smaller(measured),
+  };
+}
+
+/** An API server that has bound nothing yet runs code that is not compiled. Upstream's has bound the initial pods by now. */
+async function warmUp(clients: Clients, count: number): Promise<void> {
+  const [names, namespace] = [numbered('warm-up', count), measuredNamespace];
+  await storeCopies(clients, pods, { names, model: (name) => podOf(name, namespace, templates.plain) });
+  const batching = clients.client.withBatchedCreates();
+  await Promise.all(names.map((name) => bindPod(batching, { pod: { metadata: { namespace, name } }, node: 'none' })));
+  await removeCopies(clients, pods, `${namespace}/warm-up-`);
+}
 
 /** Ends victims of preemption at once, as kubelets would after a while. */
 async function buryVictims(client: ApiClient, resourceVersion: string, signal: AbortSignal): Promise<void> {
@@ -62,44 +90,18 @@ async function change(client: ApiClient, { count, perSecond, make }: Changes, si
   }
 }
 
-/** @returns the moment when the clock starts */
-async function start(
-  scheduler: SchedulerProcess,
-  { blocked, measured }: Workload,
-  signal: AbortSignal,
-): Promise<number> {
-  const leadsMs = await scheduler.leads;
-  if (!blocked) return leadsMs;
-  while ((await scheduler.unschedulablePods()) < measured.count) await sleep(100, undefined, { signal });
-  return Date.now();
-}
-
-/** Twice the time that the threshold allows, and a minute; ten minutes without a threshold. */
-const limitSeconds = ({ threshold, measured }: Workload): number =>
-  threshold === undefined ? 600 : Math.round(60 + (2 * measured.count) / threshold);
-
 /** Rejects when the work fails, and never resolves. */
 const failureOf = (work: Promise<unknown>): Promise<never> => work.then(() => new Promise<never>(() => undefined));
 
-/** @throws Error when the scheduler ends, or does not place all pods in time */
-export async function measure(scope: Teardown, workload: Workload): Promise<Measured> {
-  const cluster = await startCluster(scope, {
-    brains: 1,
-    apiServers: 1,
-    schedulers: 0,
-    controllers: 0,
-    kubelets: 0,
-    // Without networks for pods there are no DNS servers either, which would watch all pods beside the scheduler.
-    runtime: 'process',
-  });
-  pauseSupervisor(scope, cluster);
-  const clientOf = async (kubeconfig: string): Promise<ApiClient> =>
-    createApiClient({
-      ...(await loadKubeconfig(directKubeconfig(cluster, kubeconfig))),
-      transport: 'grpc',
-      grpcEngine: 'builtin',
-    });
-  const [client, asScheduler] = await Promise.all([clientOf('kubeconfig'), clientOf('kubeconfigs/scheduler')]);
+/** @throws Error when the scheduler ends */
+export async function measure(
+  scope: Teardown,
+  workload: Workload,
+  { side, limitSeconds }: { readonly side: Side; readonly limitSeconds: number },
+): Promise<Measured> {
+  const { cluster } = await startFlotilla(scope, { node: process.execPath, schedulers: 0, controllers: 0 });
+  const access = await loadKubeconfig(cluster.kubeconfig);
+  const client = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin' });
   const clients = { client, store: createEtcdClient(cluster.store) };
   const over = new AbortController();
   const { signal } = over;
@@ -107,48 +109,55 @@ export async function measure(scope: Teardown, workload: Workload): Promise<Meas
   scope.teardown(() => {
     over.abort();
     client.close();
-    asScheduler.close();
     clients.store.close();
   });
-  const loop = { ...clients, asScheduler, nodes: await fill(clients, workload) };
-  const { measured, meanwhile } = workload;
-  const { count } = measured;
-  // An API server that has bound nothing yet runs code that is not compiled. Upstream's has bound the initial pods by now.
-  await plainRate(loop, { ...measured, count: warmUpPods });
-  const resourceVersion = await versionNow(client);
+  const { measured, meanwhile, blocked } = workload;
+  await fill(clients, workload);
+  await warmUp(clients, Math.min(measured.count, 5_000));
+  // The API server's cache shows all pods once this has answered.
+  const { resourceVersion } = await client.resource(pods).list({ namespace: measuredNamespace, limit: 1 });
 
-  const scheduler = startSchedulerProcess(scope, cluster);
-  const started = start(scheduler, workload, signal);
-  const cpuOf = async (pid: number): Promise<() => number> => {
-    await started;
-    const before = cpuSecondsOf(pid);
-    return () => ((cpuSecondsOf(pid) - before) * 1e6) / count;
+  const bound = new Set<string>();
+  let [firstMs, lastMs] = [0, 0];
+  const followBindings = async (): Promise<void> => {
+    const events = client.resource(pods).watch({ namespace: measuredNamespace, resourceVersion, signal });
+    for await (const { object } of events) {
+      const { metadata, spec } = object as Pod;
+      if (!metadata.name.startsWith('measured-') || (spec.nodeName ?? '') === '') continue;
+      lastMs = performance.now();
+      firstMs ||= lastMs;
+      if (bound.add(metadata.name).size === measured.count) return;
+    }
+    throw new Error(`the watch ended after ${bound.size} bindings`);
   };
-  const [startMs, { firstMs, lastMs }, schedulerCpu, serverCpu] = await Promise.race([
-    Promise.all([
-      started,
-      bindingsOf(client, { prefix: 'measured-', count, resourceVersion }, signal),
-      cpuOf(scheduler.pid),
-      cpuOf(cluster.pidOf('apiserver-1')),
-    ]),
-    failureOf(buryVictims(client, resourceVersion, signal)),
-    failureOf(started.then(() => meanwhile && change(client, meanwhile, signal))),
-    scheduler.ended.then((log) => Promise.reject(new Error(`the scheduler ended: ${log}`))),
-    sleep(limitSeconds(workload) * 1000, undefined, { signal }).then(() =>
-      Promise.reject(new Error(`not all pods had a node after ${limitSeconds(workload)} s`)),
-    ),
-  ]);
-  over.abort();
-  const used = { cpuMicros: schedulerCpu(), serverCpuMicros: serverCpu(), peakMiB: peakRssMiB(scheduler.pid) };
-  const decisionMicros = await scheduler.decisionMicros();
-  // The plain loop has the cluster to itself.
-  await scheduler.stop();
-  const scheduled = (count * 1000) / (lastMs - startMs);
-  return {
-    scheduled,
-    steady: (count * 1000) / Math.max(1, lastMs - firstMs),
-    plain: scheduled < ampleRate(workload) ? await plainRate(loop, measured) : undefined,
-    decisionMicros,
-    ...used,
+  const run = async (): Promise<Measured> => {
+    const scheduler = await startScheduler(scope, cluster, side);
+    const rejected = (): Promise<number> => scheduler.metric('scheduler_pending_pods{queue="unschedulable"}');
+    if (blocked) await until('all pods are rejected', async () => (await rejected()) >= measured.count, 100);
+    const startMs = blocked ? performance.now() : scheduler.leadsMs;
+    const pids = [scheduler.pid, cluster.pidOf('apiserver-1')];
+    const cpuBefore = pids.map(cpuSecondsOf);
+    const isOver = (): boolean => bound.size === measured.count || secondsSince(startMs) > limitSeconds;
+    const end = async (): Promise<void> => {
+      for (; !isOver(); scheduler.assertRunning()) await sleep(20, undefined, { signal });
+    };
+    await Promise.race([end(), ...(meanwhile ? [failureOf(change(client, meanwhile, signal))] : [])]);
+    const { size } = bound;
+    const endMs = size === measured.count ? lastMs : performance.now();
+    const [cpuMicros = NaN, serverCpuMicros = NaN] = pids.map(
+      (pid, i) => (1e6 * (cpuSecondsOf(pid) - (cpuBefore[i] ?? NaN))) / size,
+    );
+    const decisions = 'scheduler_scheduling_algorithm_duration_seconds';
+    return {
+      bound: size,
+      scheduled: (1000 * size) / (endMs - startMs),
+      steady: (1000 * size) / Math.max(1, endMs - firstMs),
+      cpuMicros,
+      serverCpuMicros,
+      peakMiB: peakRssMiB(scheduler.pid),
+      decisionMicros:
+        (1e6 * (await scheduler.metric(`${decisions}_sum`))) / (await scheduler.metric(`${decisions}_count`)),
+    };
   };
+  return Promise.race([run(), failureOf(followBindings()), failureOf(buryVictims(client, resourceVersion, signal))]);
 }

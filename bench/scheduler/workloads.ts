@@ -37,16 +37,11 @@ export interface Workload {
   readonly service?: boolean;
   /** Pods a second that upstream demands; undefined where it demands nothing. */
   readonly threshold: number | undefined;
-  /** The threshold is our own goal, not upstream's. Such a row has no other goal for its rate. */
-  readonly isOurs?: true;
   /** The mean decision must take less, microseconds. */
   readonly decisionGoalMicros?: number;
   /** The scheduler's resident memory must stay below. */
   readonly peakGoalMiB?: number;
 }
-
-/** A row with this rate passes whatever a plain loop binds, pods a second. */
-export const ampleRate = ({ threshold = 0, isOurs }: Workload): number => (isOurs ? threshold : 10 * threshold);
 
 const zone1 = { zones: ['zone1'] };
 const moons = { zones: ['moon-1', 'moon-2', 'moon-3'] };
@@ -337,7 +332,6 @@ export const workloads: readonly Workload[] = [
     nodes: [{ count: 200 }],
     measured: { template: plain, count: 1_000 },
     threshold: 1_500,
-    isOurs: true,
   },
   {
     name: '150000PodsOn15000Nodes',

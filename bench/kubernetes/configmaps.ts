@@ -1,0 +1,49 @@
+/** ConfigMaps of 1 KB, by 20 clients, on a whole control plane that has just started. */
+import { Connection } from '../api/connection.ts';
+import { checked, fill, rateOf } from '../api/load.ts';
+import { connectionOptionsOf, startControlPlane } from './control-planes.ts';
+import { type Row, atLeast, secondsSince } from './row.ts';
+import { startMeter } from './usage.ts';
+
+const path = '/api/v1/namespaces/default/configmaps';
+const text = 'x'.repeat(1_000);
+
+const bodyOf = (index: number): string =>
+  JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: `c-${index}` }, data: { text } });
+
+export const configMaps: Row<'first' | 'create' | 'patch' | 'get'> = {
+  runs: 3,
+  hasPeer: true,
+  quantities: {
+    first: { title: 'the first 1,500 creates, a second', goal: atLeast(1, 'ratio') },
+    create: { title: 'creates a second', goal: atLeast(2, 'ratio') },
+    patch: { title: 'merge patches a second', goal: atLeast(2, 'ratio') },
+    get: { title: 'gets a second', goal: atLeast(2, 'ratio') },
+  },
+  async run({ scope, side, sample, scaled }) {
+    const plane = await startControlPlane(scope, side);
+    const options = await connectionOptionsOf(plane.kubeconfig);
+    const connect = (): Promise<Connection> => Connection.open(options);
+    const [first, startMs] = [scaled(1_500), performance.now()];
+    await fill({ connect, path }, first, bodyOf);
+    sample.figures.first = first / secondsSince(startMs);
+
+    let count = first;
+    const nextPath = (): string => `${path}/c-${count++ % first}`;
+    const calls = {
+      create: (connection: Connection) => connection.send('POST', path, bodyOf(count++)),
+      patch: (connection: Connection) =>
+        connection.send('PATCH', nextPath(), `{"data":{"count":"${count}"}}`, 'application/merge-patch+json'),
+      get: (connection: Connection) => connection.send('GET', nextPath()),
+    };
+    for (const verb of ['create', 'patch', 'get'] as const) {
+      const measure = (ms: number): Promise<number> =>
+        rateOf(connect, (connection) => checked(calls[verb](connection)), { clients: 20, seconds: scaled(ms) / 1000 });
+      // A warm-up: caches fill, and V8 compiles.
+      await measure(2_000);
+      const meter = startMeter(plane.processes());
+      sample.figures[verb] = await measure(3_000);
+      sample.usage[verb] = meter().processes;
+    }
+  },
+};

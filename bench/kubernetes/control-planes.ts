@@ -1,0 +1,213 @@
+/** The two control planes that are compared: ours by `flotilla up`, and the real Kubernetes. Both are used through a kubeconfig. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { ConnectionOptions } from 'node:tls';
+import { loadKubeconfig } from '@flotilla/api-client';
+import { type KeyPair, type Purpose, type Subject, makeCertificate } from '@flotilla/base/certificate';
+import { kubeconfigOf } from '@flotilla/base/kubeconfig';
+import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
+import { until } from '#e2e/support/until.js';
+import { kubernetesProgram, programPath } from '#tools/programs.js';
+import { Connection } from '../api/connection.ts';
+import { etcd, startMembers } from '../members.ts';
+import type { Process } from './usage.ts';
+
+export interface Side {
+  readonly name: string;
+  /** The binary that runs Flotilla; undefined for Kubernetes. */
+  readonly node: string | undefined;
+}
+
+export interface ControlPlane {
+  /** The path of an administrator's kubeconfig. */
+  readonly kubeconfig: string;
+  processes(): readonly Process[];
+}
+
+export const startControlPlane = (scope: Teardown, { node }: Side): Promise<ControlPlane> =>
+  node === undefined ? startKubernetes(scope) : startFlotilla(scope, { node });
+
+/** The address and the credential of a kubeconfig, for a {@link Connection}. */
+export async function connectionOptionsOf(kubeconfig: string): Promise<ConnectionOptions> {
+  const { server, tls } = await loadKubeconfig(kubeconfig);
+  const { hostname: host, port } = new URL(server);
+  return { host, port: Number(port), ca: tls?.ca, cert: tls?.cert, key: tls?.key };
+}
+
+/** Each count is 1 by default. */
+type Shape = { readonly node: string } & Partial<
+  Record<'members' | 'apiServers' | 'schedulers' | 'controllers', number>
+>;
+
+/** A process for each component, and Kubernetes' default timings. */
+export async function startFlotilla(scope: Teardown, shape: Shape): Promise<ControlPlane & { cluster: Cluster }> {
+  const { node, members = 1, apiServers = 1, schedulers = 1, controllers = 1 } = shape;
+  const named = (prefix: string, length: number) => Array.from({ length }, (_, i) => ({ name: `${prefix}-${i + 1}` }));
+  const config = {
+    name: 'e2e',
+    processes: 'separate',
+    ports: 'auto',
+    brain: { members: named('brain', members) },
+    apiServers: named('apiserver', apiServers),
+    schedulers,
+    controllers,
+    dns: 0,
+    kubelets: [],
+    runtime: 'process',
+    electionTtlSeconds: 15,
+    nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 },
+    network: { podRange: '127.40.0.0/16', serviceRange: '127.41.0.0/16' },
+  };
+  const cluster = await startCluster(scope, { config, node });
+  const processes = (): readonly Process[] => {
+    const running = cluster.running();
+    const components = running.processes.flatMap(({ name, pid }) => (pid === undefined ? [] : { name, pid }));
+    return [{ name: 'supervisor', pid: running.pid }, ...components];
+  };
+  return { cluster, kubeconfig: cluster.kubeconfig, processes };
+}
+
+/** For a real component: protobuf, and in effect no rate limit. */
+export const bestClientFlags = [
+  '--kube-api-content-type=application/vnd.kubernetes.protobuf',
+  '--kube-api-qps=1000000',
+  '--kube-api-burst=1000000',
+];
+
+/**
+ * Kubernetes at its best: etcd speaks clear text, and the components are in `system:masters`, which neither RBAC nor API Priority and
+ * Fairness holds up. Needs {@link enterOwnNetwork}.
+ */
+export async function startKubernetes(
+  scope: Teardown,
+  { members = 1, isApiServerOnly = false } = {},
+): Promise<ControlPlane> {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-'));
+  scope.teardown(() => rmSync(directory, { recursive: true }));
+  const { kubeconfig, ca, certificate, key } = await writeCredentials(directory);
+  const store = await startMembers(scope, etcd(programPath('etcd')), members);
+  const processes: Process[] = store.endpoints.map((_, i) => ({ name: `etcd-${i + 1}`, pid: store.pidOf(i) }));
+  const options = await connectionOptionsOf(kubeconfig);
+  const start = async (name: string, readyPath: string, flags: readonly string[]): Promise<void> => {
+    const program = startProgram(scope, [kubernetesProgram(name), ...flags]);
+    processes.push({ name, pid: program.pid });
+    await until(`${name} is ready`, () => (program.assertRunning(), isServed(options, readyPath)));
+  };
+  await start('kube-apiserver', '/readyz', [
+    `--etcd-servers=${store.endpoints.map((endpoint) => `http://${endpoint}`).join(',')}`,
+    '--bind-address=127.0.0.1',
+    '--advertise-address=192.0.2.1',
+    '--service-cluster-ip-range=10.96.0.0/16',
+    '--authorization-mode=Node,RBAC',
+    `--client-ca-file=${ca}`,
+    `--tls-cert-file=${certificate}`,
+    `--tls-private-key-file=${key}`,
+    '--service-account-issuer=https://kubernetes.default.svc',
+    `--service-account-key-file=${key}`,
+    `--service-account-signing-key-file=${key}`,
+  ]);
+  if (!isApiServerOnly) {
+    const common = [`--kubeconfig=${kubeconfig}`, '--secure-port=0', ...bestClientFlags];
+    await Promise.all([
+      start('kube-scheduler', '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-scheduler', common),
+      start('kube-controller-manager', '/api/v1/namespaces/default/serviceaccounts/default', [
+        ...common,
+        `--root-ca-file=${ca}`,
+        `--service-account-private-key-file=${key}`,
+        // By default this directory is made in `/usr`.
+        `--flex-volume-plugin-dir=${directory}/flex`,
+      ]),
+    ]);
+  }
+  return { kubeconfig, processes: () => processes };
+}
+
+/** @returns the paths of an administrator's kubeconfig, of the CA, and of the server's certificate and key */
+async function writeCredentials(directory: string): Promise<Record<'kubeconfig' | 'ca' | keyof KeyPair, string>> {
+  const write = (name: string, text: string): string => {
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
+  };
+  const time = { notBefore: new Date(0), notAfter: new Date(Date.now() + 86_400_000) };
+  const authority = await makeCertificate({ subject: { commonName: 'ca' }, purpose: { type: 'authority' }, ...time });
+  const issue = async (subject: Subject, purpose: Purpose): Promise<KeyPair> => {
+    const { certificate, key } = await makeCertificate({ subject, purpose, ...time }, authority);
+    return { certificate: write(`${purpose.type}.crt`, certificate), key: write(`${purpose.type}.key`, key) };
+  };
+  const admin = await issue({ commonName: 'admin', organization: 'system:masters' }, { type: 'client' });
+  const kubeconfig = kubeconfigOf({
+    clusterName: 'kubernetes',
+    server: 'https://127.0.0.1:6443',
+    authority: authority.certificate,
+    user: 'admin',
+    credential: { 'client-certificate': admin.certificate, 'client-key': admin.key },
+  });
+  return {
+    ...(await issue({ commonName: 'kube-apiserver' }, { type: 'server', hosts: ['127.0.0.1'] })),
+    kubeconfig: write('kubeconfig', JSON.stringify(kubeconfig)),
+    ca: write('ca.crt', authority.certificate),
+  };
+}
+
+async function isServed(options: ConnectionOptions, path: string): Promise<boolean> {
+  try {
+    const connection = await Connection.open(options);
+    const { code } = await connection.send('GET', path).finally(() => connection.close());
+    return code === 200;
+  } catch (error) {
+    if (['ECONNREFUSED', 'ECONNRESET'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
+    throw error;
+  }
+}
+
+export interface Program {
+  readonly pid: number;
+  /** @throws Error, with the end of its log, if it has exited */
+  assertRunning(): void;
+  stop(): Promise<void>;
+}
+
+/** Runs a program until the scope ends. */
+export function startProgram(
+  scope: Teardown,
+  [command = '', ...args]: readonly string[],
+  onLog?: (text: string) => void,
+): Program {
+  const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] });
+  let tail = '';
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      tail = (tail + text).slice(-2000);
+      onLog?.(text);
+    });
+  }
+  const exited = once(child, 'exit');
+  const stop = async (): Promise<void> => {
+    child.kill('SIGKILL');
+    await exited;
+  };
+  scope.teardown(stop);
+  return {
+    pid: child.pid ?? 0,
+    stop,
+    assertRunning() {
+      if ((child.exitCode ?? child.signalCode) !== null) throw new Error(`${command} has exited:\n${tail}`);
+    },
+  };
+}
+
+/** Runs this program again in a network namespace that has only loopback, and exits with it. Returns only in that copy. */
+export async function enterOwnNetwork(): Promise<void> {
+  const marker = 'FLOTILLA_BENCH_OWN_NETWORK';
+  if (process.env[marker] !== undefined) return;
+  const namespaces = process.getuid?.() === 0 ? ['--net'] : ['--net', '--map-root-user'];
+  const script = 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up && exec "$@"';
+  const env = { ...process.env, [marker]: '1' };
+  const child = spawn('unshare', [...namespaces, 'sh', '-c', script, 'sh', ...process.argv], { env, stdio: 'inherit' });
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => child.kill(signal));
+  await once(child, 'exit');
+  process.exit(child.exitCode ?? 1);
+}

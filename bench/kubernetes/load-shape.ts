@@ -1,0 +1,86 @@
+/**
+ * The objects of clusterloader2's load test. A namespace for 100 nodes has 3,000 pods: half in groups of 5, and a quarter each in groups
+ * of 30 and of 250. One DaemonSet takes the place of 20 small groups in each namespace.
+ */
+import {
+  type KubeObject,
+  configMaps,
+  daemonSets,
+  deployments,
+  jobs,
+  secrets,
+  services,
+  statefulSets,
+} from '@flotilla/api';
+import type { ResourceType } from '@flotilla/api-client';
+import { deploymentOf, podTemplateOf } from './workloads.ts';
+
+export const workloadTypes: readonly ResourceType[] = [deployments, statefulSets, jobs, daemonSets];
+
+export interface Planned {
+  readonly type: ResourceType;
+  readonly object: KubeObject;
+  readonly pods: number;
+}
+
+type Name = Readonly<Record<'namespace' | 'name', string>>;
+
+function planned(type: ResourceType, metadata: Name, fields: object, pods = 0): Planned {
+  const apiVersion = type.group === '' ? type.version : `${type.group}/${type.version}`;
+  return { type, object: { apiVersion, kind: type.kind, metadata, ...fields }, pods };
+}
+
+const selectorOf = ({ name }: Name) => ({ matchLabels: { app: name } });
+
+export const daemonSetOf = (at: Name, nodes: number): Planned =>
+  planned(daemonSets, at, { spec: { selector: selectorOf(at), template: podTemplateOf(at.name) } }, nodes);
+
+export const plainDeploymentOf = (at: Name, pods: number): Planned => ({
+  type: deployments,
+  object: deploymentOf(at, pods),
+  pods,
+});
+
+function jobOf(at: Name, pods: number): Planned {
+  const { metadata, spec } = podTemplateOf(at.name);
+  const annotations = { 'pod-complete.stage.kwok.x-k8s.io/delay': '24h' };
+  const template = { metadata: { ...metadata, annotations }, spec: { ...spec, restartPolicy: 'Never' } };
+  return planned(jobs, at, { spec: { parallelism: pods, template } }, pods);
+}
+
+function statefulSetOf(at: Name, replicas: number): Planned {
+  const spec = {
+    replicas,
+    podManagementPolicy: 'Parallel',
+    selector: selectorOf(at),
+    template: podTemplateOf(at.name),
+  };
+  return planned(statefulSets, at, { spec }, replicas);
+}
+
+/** The first group of each size is a Job, the second a StatefulSet unless it is big. The others are Deployments. */
+function groupOf(at: Name, { index, pods }: Readonly<Record<'index' | 'pods', number>>): readonly Planned[] {
+  if (index === 0) return [jobOf(at, pods)];
+  if (index === 1 && pods < 250) return [statefulSetOf(at, pods)];
+  return [
+    planned(configMaps, at, { data: { 'data.yaml': 'a: 1\nb: 2\nc: 3\n' } }),
+    planned(secrets, at, { stringData: { password: at.name } }),
+    ...(index % 2 === 0
+      ? [planned(services, at, { spec: { selector: { app: at.name }, ports: [{ port: 80 }] } })]
+      : []),
+    plainDeploymentOf(at, pods),
+  ];
+}
+
+const sizes = [
+  { size: 'big', groups: 3, pods: 250 },
+  { size: 'medium', groups: 25, pods: 30 },
+  { size: 'small', groups: 280, pods: 5 },
+];
+
+export const contentOf = (namespace: string): readonly Planned[] =>
+  sizes.flatMap(({ size, groups, pods }) =>
+    Array.from({ length: groups }, (_, index) =>
+      groupOf({ namespace, name: `${size}-${index}` }, { index, pods }),
+    ).flat(),
+  );

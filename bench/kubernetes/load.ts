@@ -1,0 +1,254 @@
+/**
+ * The load test. One cluster grows to 5,000 nodes and then to 150,000 pods, and its cost at rest is sampled on the way. At that size, or
+ * at the size reached in time, it is held to Kubernetes' objectives, and loses three processes at once.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { deployments, leases, namespaces, nodes, pods } from '@flotilla/api';
+import { type ApiClient, isExpired, keyOf } from '@flotilla/api-client';
+import { messageOf } from '@flotilla/base';
+import { createEtcdClient } from '@flotilla/etcd-client';
+import type { Cluster } from '#e2e/support/cluster.js';
+import { Connection } from '../api/connection.ts';
+import { checked } from '../api/load.ts';
+import { untilWhole } from '../members.ts';
+import { memoryOfRunning } from '../proc.ts';
+import { type ControlPlane, connectionOptionsOf, startFlotilla } from './control-planes.ts';
+import { type Planned, contentOf, daemonSetOf, plainDeploymentOf, workloadTypes } from './load-shape.ts';
+import { type Row, type Turn, atLeast, atMost, reach, secondsSince } from './row.ts';
+import { startMeter } from './usage.ts';
+import { type Nodes, type ReadyPods, callAll, connect, followReadyPods, simulateNodes } from './workloads.ts';
+
+const quantities = {
+  pods: { title: 'Ready pods', goal: atLeast(150_000) },
+  rate: { title: 'pods a second on the way' },
+  call: { title: 'a call on one object, p99 of the slowest verb, s', goal: atMost(1) },
+  list: { title: "a list of a namespace's pods, p99, s", goal: atMost(30) },
+  listAll: { title: 'a list of all pods, s', goal: atMost(30) },
+  start: { title: 'a pod start, p99, s', goal: atMost(5) },
+  peak: { title: 'peak memory, MiB', goal: atMost(4096) },
+  notReady: { title: 'nodes that turned NotReady', goal: atMost(0) },
+  evicted: { title: 'after the kills: pods evicted', goal: atMost(0) },
+  twice: { title: 'after the kills: pods made twice', goal: atMost(0) },
+  failedAfter: { title: 'after the kills: failed calls' },
+  callAfter: { title: 'after the kills: a call on one object, p99, s' },
+  startAfter: { title: 'after the kills: a pod start, p99, s' },
+  crashes: { title: 'other restarts of components', goal: atMost(0) },
+};
+
+interface Test extends Turn<keyof typeof quantities> {
+  readonly plane: ControlPlane & { readonly cluster: Cluster };
+  readonly api: ApiClient;
+  readonly simulator: Nodes;
+  readonly ready: ReadyPods;
+  /** `namespace/name` of each workload that is not deleted → its number of pods. */
+  readonly wanted: Map<string, number>;
+}
+
+export const load: Row<keyof typeof quantities> = {
+  runs: 1,
+  hasPeer: false,
+  quantities,
+  async run(turn) {
+    const { scope, side, sample } = turn;
+    const shape = { members: 3, apiServers: 2, controllers: 2 };
+    const plane = await startFlotilla(scope, { ...shape, node: side.node ?? process.execPath });
+    const api = await connect(scope, plane);
+    const [simulator, ready] = [simulateNodes(turn, api, plane), followReadyPods(scope, api, workloadTypes)];
+    const test: Test = { ...turn, plane, api, simulator, ready, wanted: new Map() };
+    const sampler = setInterval(() => samplePss(test), 10_000);
+    scope.teardown(() => clearInterval(sampler));
+
+    for (const count of [100, 1_000, 2_500, 5_000].map(turn.scaled)) {
+      await simulator.growTo(count);
+      await sampleRest(test, count);
+    }
+    await growPods(test);
+    await measureObjectives(test);
+    await measureKills(test);
+    sample.figures.listAll = await timeList(plane, '/api/v1/pods');
+    samplePss(test);
+    sample.figures.crashes = plane.cluster.running().processes.reduce((sum, { restarts }) => sum + restarts, -3);
+  },
+};
+
+function samplePss({ plane, sample: { figures } }: Test): number {
+  const pssMiB = plane.processes().reduce((sum, { pid }) => sum + (memoryOfRunning(pid)?.pssMiB ?? 0), 0);
+  figures.peak = Math.max(figures.peak ?? 0, pssMiB);
+  return pssMiB;
+}
+
+/** Lets one period of the nodes' leases pass, and measures the next. */
+async function sampleRest(test: Test, nodeCount: number): Promise<void> {
+  const { plane, simulator, ready, sample, scaled, say } = test;
+  await sleep(scaled(10_000));
+  const meter = startMeter([...plane.processes(), simulator.process()]);
+  await sleep(scaled(10_000));
+  const { cpuSeconds, seconds, processes } = meter();
+  const [cpuPercent, pssMiB] = [(100 * cpuSeconds) / seconds, samplePss(test)];
+  sample.curve.push({ nodes: nodeCount, pods: ready.count(), cpuPercent, pssMiB, processes });
+  sample.usage['10 s at rest'] = processes;
+  say(`${nodeCount} nodes, ${ready.count()} pods: ${cpuPercent.toFixed(0)} % of a core, ${pssMiB.toFixed(0)} MiB`);
+}
+
+const createNamespace = ({ api }: Test, name: string): Promise<unknown> =>
+  api.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name }, spec: {} });
+
+function create({ api, wanted }: Test, { type, object, pods: count }: Planned): Promise<unknown> {
+  if (count > 0) wanted.set(keyOf(object), count);
+  return api.resource(type).create(object);
+}
+
+/** Fills one namespace after the other, as soon as fewer than 1,500 pods are outstanding. */
+async function growPods(test: Test): Promise<void> {
+  const { ready, wanted, sample, scaled, limitSeconds = 720 } = test;
+  const total = (): number => [...wanted.values()].reduce((sum, count) => sum + count, 0);
+  const untilReady = (count: number): Promise<boolean> =>
+    reach(test, { what: 'pods are Ready', count: ready.count, total: count, seconds: 90 });
+  let [filled, seconds] = [0, 0];
+  await create(test, daemonSetOf({ namespace: 'default', name: 'daemon' }, scaled(5_000)));
+  for (const step of new Set([10, 25, 50].map(scaled))) {
+    const startMs = performance.now();
+    while (filled < step && seconds + secondsSince(startMs) < limitSeconds && (await untilReady(total() - 1_500))) {
+      const namespace = `load-${filled++}`;
+      await createNamespace(test, namespace);
+      await callAll(contentOf(namespace), (one) => create(test, one));
+      test.say(`${namespace} is filled; ${ready.count()} pods are Ready`);
+    }
+    await untilReady(total());
+    seconds += secondsSince(startMs);
+    Object.assign(sample.figures, { pods: ready.count(), rate: ready.count() / seconds });
+    await sampleRest(test, scaled(5_000));
+    if (filled < step) return void sample.problems.push(`out of time: ${filled} namespaces are filled`);
+  }
+}
+
+const p99 = (values: readonly number[]): number =>
+  values.toSorted((a, b) => a - b)[Math.ceil(0.99 * values.length) - 1] ?? NaN;
+
+/**
+ * 20 changes a second: ten Deployments of one pod are created, and each is deleted once it reports its pod Ready. That time counts as
+ * the pod's start. Ten Nodes a second are read beside.
+ */
+async function churn(test: Test, { name: prefix, seconds }: { readonly name: string; readonly seconds: number }) {
+  const { api, ready, wanted, scaled } = test;
+  const times: Record<'create' | 'delete' | 'get' | 'start', number[]> = { create: [], delete: [], get: [], start: [] };
+  const failures: string[] = [];
+  const timed = async (what: keyof typeof times, work: () => Promise<unknown>): Promise<void> => {
+    const startMs = performance.now();
+    await work().finally(() => times[what].push(secondsSince(startMs)));
+  };
+  const cycle = async (index: number): Promise<void> => {
+    const at = { namespace: 'churn', name: `${prefix}-${index}` };
+    const [key, startMs] = [`churn/${at.name}`, performance.now()];
+    await timed('create', () => create(test, plainDeploymentOf(at, 1)));
+    while (!ready.byWorkload.has(key) && secondsSince(startMs) < 60) await sleep(50);
+    times.start.push(secondsSince(startMs));
+    wanted.delete(key);
+    await timed('delete', () => api.resource(deployments).delete(at));
+  };
+  const read = (index: number): Promise<void> =>
+    timed('get', () => api.resource(nodes).get({ name: `simulated-${index % scaled(5_000)}` }));
+  const ticks = Array.from({ length: scaled(10 * seconds) }, async (_, index) => {
+    await sleep(100 * index);
+    for (const outcome of await Promise.allSettled([cycle(index), read(index)])) {
+      if (outcome.status === 'rejected') failures.push(messageOf(outcome.reason));
+    }
+  });
+  await Promise.all(ticks);
+  return { call: Math.max(...[times.create, times.delete, times.get].map(p99)), start: p99(times.start), failures };
+}
+
+/** One call without pages. The answer is not parsed. @returns seconds */
+async function timeList({ kubeconfig }: ControlPlane, path: string): Promise<number> {
+  const connection = await Connection.open(await connectionOptionsOf(kubeconfig));
+  const startMs = performance.now();
+  const limit = setTimeout(() => connection.abort(new Error(`${path} was not listed in 60 s`)), 60_000);
+  try {
+    await checked(connection.send('GET', path));
+    return secondsSince(startMs);
+  } finally {
+    clearTimeout(limit);
+    connection.close();
+  }
+}
+
+async function measureObjectives(test: Test): Promise<void> {
+  const { plane, sample, scaled, say } = test;
+  say('20 changes a second');
+  await createNamespace(test, 'churn');
+  const lists = Array.from({ length: scaled(10) }, async (_, index) => {
+    await sleep(5_000 * index);
+    return timeList(plane, '/api/v1/namespaces/load-0/pods');
+  });
+  const [{ call, start, failures }, ...listSeconds] = await Promise.all([
+    churn(test, { name: 'steady', seconds: 50 }),
+    ...lists,
+  ]);
+  Object.assign(sample.figures, { call, start, list: p99(listSeconds) });
+  if (failures.length > 0) sample.problems.push(`${failures.length} calls failed before the kills: ${failures[0]}`);
+}
+
+/** The kills come while the controllers are creating the pods of a big Deployment. */
+async function measureKills(test: Test): Promise<void> {
+  const { plane, api, simulator, ready, sample, say } = test;
+  const store = createEtcdClient(plane.cluster.store);
+  const leader = await untilWhole(store).finally(() => store.close());
+  const { spec } = await api.resource(leases).get({ namespace: 'kube-system', name: 'kube-controller-manager' });
+  const victims = [`brain-${leader + 1}`, 'apiserver-1', spec?.holderIdentity ?? ''];
+
+  const history = await followPods(test);
+  await create(test, plainDeploymentOf({ namespace: 'churn', name: 'big' }, 250));
+  await reach(test, { what: 'pods exist', count: () => history.made.get('churn/big') ?? 0, total: 1, seconds: 30 });
+  for (const name of victims) plane.cluster.kill(name);
+  say(`killed ${victims.join(', ')}`);
+  // Longer than the election's lease of 15 s and the nodes' grace period of 50 s together.
+  const { call, start, failures } = await churn(test, { name: 'after', seconds: 75 });
+  const count = (): number => ready.byWorkload.get('churn/big')?.ready ?? 0;
+  await reach(test, { what: 'pods of the big Deployment are Ready', count, total: 250, seconds: 60 });
+  Object.assign(sample.figures, { callAfter: call, startAfter: start, failedAfter: failures.length });
+  sample.figures.notReady = simulator.notReady.size;
+  if (history.gap === undefined) Object.assign(sample.figures, { evicted: history.evicted.size, twice: history.twice });
+  else sample.problems.push(`the watch of pods has a gap: ${history.gap}`);
+}
+
+interface PodHistory {
+  /** The new pods of each workload. */
+  readonly made: Map<string, number>;
+  /** New pods beyond those that their workload lacked. */
+  twice: number;
+  /** The uids of deleted pods whose workload still exists. */
+  readonly evicted: Set<string | undefined>;
+  gap?: string;
+}
+
+/** Watches all pods from now on, across the loss of an API server. */
+async function followPods({ scope, api, ready, wanted }: Test): Promise<PodHistory> {
+  const history: PodHistory = { made: new Map(), twice: 0, evicted: new Set() };
+  const before = new Map(ready.byWorkload);
+  let { resourceVersion } = await api.resource(pods).list({ namespace: 'churn', limit: 1 });
+  const over = new AbortController();
+  scope.teardown(() => over.abort());
+  const watch = async (): Promise<void> => {
+    const options = { resourceVersion, allowWatchBookmarks: true, signal: over.signal };
+    for await (const { type, object } of api.resource(pods).watch(options)) {
+      const { namespace, labels, uid, deletionTimestamp } = object.metadata;
+      resourceVersion = object.metadata.resourceVersion ?? resourceVersion;
+      const key = `${namespace}/${labels?.['app']}`;
+      const count = wanted.get(key);
+      if (count === undefined) continue;
+      if (type === 'DELETED' || deletionTimestamp !== undefined) history.evicted.add(uid);
+      if (type !== 'ADDED') continue;
+      const made = (history.made.get(key) ?? 0) + 1;
+      history.made.set(key, made);
+      if (made + (before.get(key)?.ready ?? 0) > count) history.twice++;
+    }
+  };
+  const keepWatching = async (): Promise<void> => {
+    while (!over.signal.aborted && history.gap === undefined) {
+      await watch().catch((error: unknown) => isExpired(error) && (history.gap = messageOf(error)));
+      await sleep(100);
+    }
+  };
+  void keepWatching();
+  return history;
+}

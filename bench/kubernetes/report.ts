@@ -1,0 +1,75 @@
+/** Prints the result of a row, and keeps it in `bench/results/kubernetes.json`. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import type { Machine } from '../report.ts';
+import { ratiosOf, summaryOf } from '../statistics.ts';
+import type { Quantity, Row, Sample } from './row.ts';
+import type { ProcessUsage } from './usage.ts';
+
+export const peerName = 'Kubernetes';
+
+export interface Result {
+  readonly machine: Machine;
+  /** By side, in the order of the turns. The first side is judged. */
+  readonly samples: Readonly<Record<string, readonly Sample[]>>;
+}
+
+const file = new URL('../../results/kubernetes.json', import.meta.url);
+
+export const keptResults = (): Record<string, Result> =>
+  existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Record<string, Result>) : {};
+
+export function keep(row: string, result: Result): void {
+  const rounded = (_: string, value: unknown): unknown =>
+    typeof value === 'number' ? Math.round(value * 1000) / 1000 : value;
+  writeFileSync(file, `${JSON.stringify({ ...keptResults(), [row]: result }, rounded, 2)}\n`);
+}
+
+const valuesOf = (samples: readonly Sample[] | undefined, key: string): readonly number[] =>
+  (samples ?? []).map(({ figures }) => figures[key] ?? NaN);
+
+/** Turns without the figure are left out; NaN if none has it. */
+export const medianOf = (samples: readonly Sample[] | undefined, key: string): number =>
+  summaryOf(valuesOf(samples, key).filter(Number.isFinite)).median;
+
+function figure(value: number): string {
+  if (!Number.isFinite(value)) return '–';
+  return value >= 100 || Number.isInteger(value) ? value.toFixed(0) : value.toPrecision(3);
+}
+
+function cellsOf(key: string, { title, goal }: Quantity, { samples }: Result): readonly string[] {
+  const ours = Object.entries(samples).flatMap(([side, turns]) => (side === peerName ? [] : [turns]));
+  const theirs = valuesOf(samples[peerName], key);
+  const ratios = ours.map((turns) => summaryOf(ratiosOf(valuesOf(turns, key), theirs).filter(Number.isFinite)));
+  const judged = goal?.of === 'ratio' ? (ratios[0]?.median ?? NaN) : medianOf(ours[0], key);
+  const isMet = goal && (goal.is === 'at least' ? judged >= goal.bound : judged <= goal.bound);
+  return [
+    title,
+    ...Object.values(samples).map((turns) => figure(medianOf(turns, key))),
+    ...(peerName in samples ? ratios : []).map(({ median, min, max }) =>
+      min < max ? `${figure(median)} (${figure(min)} to ${figure(max)})` : figure(median),
+    ),
+    goal ? `${goal.of === 'ratio' ? 'ratio ' : ''}${goal.is} ${goal.bound}: ${isMet ? 'PASS' : 'short'}` : '',
+  ];
+}
+
+function usageText(processes: readonly ProcessUsage[]): string {
+  const textOf = ({ name, cpuSeconds, pssMiB, isLoad }: ProcessUsage): string => {
+    const text = `${name} ${cpuSeconds.toFixed(1)} s, ${pssMiB.toFixed(0)} MiB`;
+    return isLoad ? `(${text})` : text;
+  };
+  return processes.map(textOf).join('; ');
+}
+
+/** A Markdown table of medians; below it, each side's problems, and CPU time and PSS by process in its last turn. */
+export function reportOf(name: string, { quantities }: Row, result: Result): string {
+  const sides = Object.keys(result.samples);
+  const ratios = sides.includes(peerName) ? sides.slice(0, -1).map((side) => `${side} ÷ ${peerName}`) : [];
+  const head = [name, ...sides, ...ratios, `goal, ${sides[0]}`];
+  const body = Object.entries(quantities).map(([key, quantity]) => cellsOf(key, quantity, result));
+  const table = [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`);
+  const notes = Object.entries(result.samples).flatMap(([side, turns]) => [
+    ...Object.entries(turns.at(-1)?.usage ?? {}).map(([phase, usage]) => `- ${side}, ${phase}: ${usageText(usage)}`),
+    ...turns.flatMap(({ problems }) => problems.map((problem) => `- ${side}: **${problem}**`)),
+  ]);
+  return [...table, '', ...notes, '', ''].join('\n');
+}

@@ -1,0 +1,124 @@
+/** The load that both sides get, over REST: simulated nodes, and workloads whose Ready pods are counted. */
+import { type Deployment, type KubeObject, type Node, type PodTemplateSpec, nodes as nodeKind } from '@flotilla/api';
+import {
+  type ApiClient,
+  type ChangeHandlers,
+  type ResourceType,
+  createApiClient,
+  createInformer,
+  keyOf,
+  loadKubeconfig,
+} from '@flotilla/api-client';
+import { createTaskGroup } from '@flotilla/base';
+import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
+import { Connection } from '../api/connection.ts';
+import { type ControlPlane, type Program, connectionOptionsOf, startProgram } from './control-planes.ts';
+import { type Turn, reach } from './row.ts';
+import type { Process } from './usage.ts';
+
+export async function connect(scope: Teardown, { kubeconfig }: ControlPlane): Promise<ApiClient> {
+  const api = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest', timeoutMs: 60_000 });
+  scope.teardown(() => api.close());
+  return api;
+}
+
+/** Calls the handlers until the scope ends. */
+function follow<T extends KubeObject>(
+  { scope, api }: { readonly scope: Teardown; readonly api: ApiClient },
+  type: ResourceType<T>,
+  handlers: ChangeHandlers<T>,
+): void {
+  const group = createTaskGroup();
+  scope.teardown(() => group.close());
+  const informer = createInformer(api, type);
+  informer.onChange(handlers);
+  informer.start(group);
+}
+
+export interface Nodes {
+  /** Starts the simulator, or restarts it with more nodes. @throws Error unless all take pods in time */
+  growTo(count: number): Promise<void>;
+  process(): Process;
+  /** The nodes that were ever seen not Ready. */
+  readonly notReady: ReadonlySet<string>;
+}
+
+export function simulateNodes(turn: Turn, api: ApiClient, { kubeconfig }: ControlPlane): Nodes {
+  const [untainted, notReady] = [new Set<string>(), new Set<string>()];
+  const seen = ({ metadata: { name }, spec, status }: Node): void => {
+    if ((spec.taints ?? []).length === 0) untainted.add(name);
+    if (status?.conditions?.find(({ type }) => type === 'Ready')?.status !== 'True') notReady.add(name);
+  };
+  follow({ scope: turn.scope, api }, nodeKind, { added: seen, updated: (_, node) => seen(node) });
+  let simulator: Program | undefined;
+  return {
+    notReady,
+    process: () => ({ name: 'simulated nodes', pid: simulator?.pid ?? 0, isLoad: true }),
+    async growTo(total) {
+      await simulator?.stop();
+      const flags = [`--kubeconfig=${kubeconfig}`, `--simulate=${total}`, '--api-transport=rest'];
+      simulator = startProgram(turn.scope, [process.execPath, flotillaCommand, 'nodes', ...flags]);
+      const isUp = await reach(turn, { what: 'nodes take pods', count: () => untainted.size, total, seconds: 180 });
+      simulator.assertRunning();
+      if (!isUp) throw new Error('the nodes did not come up');
+    },
+  };
+}
+
+interface Workload extends KubeObject {
+  readonly status?: Partial<Record<'readyReplicas' | 'numberReady' | 'ready', number | undefined>> | undefined;
+}
+
+export interface ReadyPods {
+  readonly count: () => number;
+  /** `namespace/name` of a workload → its Ready pods, and when that number last changed. */
+  readonly byWorkload: ReadonlyMap<string, { readonly ready: number; readonly sinceMs: number }>;
+}
+
+/** Counts Ready pods as their workloads report them, which is what `kubectl rollout status` waits for. */
+export function followReadyPods(scope: Teardown, api: ApiClient, types: readonly ResourceType[]): ReadyPods {
+  const byWorkload = new Map<string, { readonly ready: number; readonly sinceMs: number }>();
+  let count = 0;
+  const seen = (workload: Workload): void => {
+    const { readyReplicas, numberReady, ready: ofJob } = workload.status ?? {};
+    const ready = readyReplicas ?? numberReady ?? ofJob ?? 0;
+    const change = ready - (byWorkload.get(keyOf(workload))?.ready ?? 0);
+    if (change !== 0) byWorkload.set(keyOf(workload), { ready, sinceMs: performance.now() });
+    count += change;
+  };
+  for (const type of types) follow<Workload>({ scope, api }, type, { added: seen, updated: (_, one) => seen(one) });
+  return { count: () => count, byWorkload };
+}
+
+export function podTemplateOf(name: string): PodTemplateSpec & { spec: object } {
+  const resources = { requests: { cpu: '10m', memory: '10Mi' } };
+  return {
+    metadata: { labels: { app: name } },
+    spec: { containers: [{ name: 'main', image: 'registry.k8s.io/pause:3.10', resources }] },
+  };
+}
+
+export function deploymentOf(metadata: { namespace: string; name: string }, replicas: number): Deployment {
+  const { name } = metadata;
+  const spec = { replicas, selector: { matchLabels: { app: name } }, strategy: {}, template: podTemplateOf(name) };
+  return { apiVersion: 'apps/v1', kind: 'Deployment', metadata, spec };
+}
+
+/** Makes the calls in order, 20 at a time. */
+export async function callAll<T>(items: readonly T[], call: (item: T) => Promise<unknown>): Promise<void> {
+  const rest = items.values();
+  const work = async (): Promise<void> => {
+    for (const item of rest) await call(item);
+  };
+  await Promise.all(Array.from({ length: 20 }, work));
+}
+
+/** The Events that are stored. Both sides drop Events that they can't write in time. */
+export async function countEvents({ kubeconfig }: ControlPlane): Promise<number> {
+  const connection = await Connection.open(await connectionOptionsOf(kubeconfig));
+  const { body } = await connection.send('GET', '/api/v1/events?limit=1').finally(() => connection.close());
+  // A long answer comes in chunks, and so is no JSON.
+  const [, remaining] = /"remainingItemCount":(\d+)/.exec(body().toString()) ?? [];
+  if (remaining === undefined) throw new Error(`Events were not counted: ${body().toString().slice(0, 300)}`);
+  return Number(remaining) + 1;
+}
