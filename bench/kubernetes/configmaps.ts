@@ -40,7 +40,7 @@ export const configMaps: Row<'first' | 'create' | 'patch' | 'get'> = {
       const measure = (ms: number): Promise<number> =>
         rateOf(connect, (connection) => checked(calls[verb](connection)), { clients: 20, seconds: scaled(ms) / 1000 });
       // A warm-up: caches fill, and V8 compiles.
-      await measure(2_000);
+      await measure(4_000);
       const meter = startMeter(plane.processes());
       sample.figures[verb] = await measure(3_000);
       sample.usage[verb] = meter().processes;

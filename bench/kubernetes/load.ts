@@ -16,11 +16,12 @@ import { type ControlPlane, connectionOptionsOf, startFlotilla } from './control
 import { type Planned, contentOf, daemonSetOf, plainDeploymentOf, workloadTypes } from './load-shape.ts';
 import { type Row, type Turn, atLeast, atMost, reach, secondsSince } from './row.ts';
 import { startMeter } from './usage.ts';
-import { type Nodes, type ReadyPods, callAll, connect, followReadyPods, simulateNodes } from './workloads.ts';
+import { type Nodes, type ReadyPods, callAll, connect, followReadyPods, simulateNodes, withRetries } from './workloads.ts';
 
 const quantities = {
   pods: { title: 'Ready pods', goal: atLeast(150_000) },
   rate: { title: 'pods a second on the way' },
+  retries: { title: 'creates that the client retried on the way' },
   call: { title: 'a call on one object, p99 of the slowest verb, s', goal: atMost(1) },
   list: { title: "a list of a namespace's pods, p99, s", goal: atMost(30) },
   listAll: { title: 'a list of all pods, s', goal: atMost(30) },
@@ -65,7 +66,7 @@ export const load: Row<keyof typeof quantities> = {
     await growPods(test);
     await measureObjectives(test);
     await measureKills(test);
-    sample.figures.listAll = await timeList(plane, '/api/v1/pods');
+    sample.figures.listAll = await timeList(test, '/api/v1/pods');
     samplePss(test);
     sample.figures.crashes = plane.cluster.running().processes.reduce((sum, { restarts }) => sum + restarts, -3);
   },
@@ -90,8 +91,10 @@ async function sampleRest(test: Test, nodeCount: number): Promise<void> {
   say(`${nodeCount} nodes, ${ready.count()} pods: ${cpuPercent.toFixed(0)} % of a core, ${pssMiB.toFixed(0)} MiB`);
 }
 
-const createNamespace = ({ api }: Test, name: string): Promise<unknown> =>
-  api.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name }, spec: {} });
+function createNamespace(test: Test, name: string): Promise<void> {
+  const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name }, spec: {} } as const;
+  return withRetries(test, () => test.api.resource(namespaces).create(namespace));
+}
 
 function create({ api, wanted }: Test, { type, object, pods: count }: Planned): Promise<unknown> {
   if (count > 0) wanted.set(keyOf(object), count);
@@ -111,15 +114,16 @@ async function growPods(test: Test): Promise<void> {
     while (filled < step && seconds + secondsSince(startMs) < limitSeconds && (await untilReady(total() - 1_500))) {
       const namespace = `load-${filled++}`;
       await createNamespace(test, namespace);
-      await callAll(contentOf(namespace), (one) => create(test, one));
+      await callAll(contentOf(namespace), (one) => withRetries(test, () => create(test, one)));
       test.say(`${namespace} is filled; ${ready.count()} pods are Ready`);
     }
     await untilReady(total());
     seconds += secondsSince(startMs);
     Object.assign(sample.figures, { pods: ready.count(), rate: ready.count() / seconds });
     await sampleRest(test, scaled(5_000));
-    if (filled < step) return void sample.problems.push(`out of time: ${filled} namespaces are filled`);
+    if (filled < step || seconds > limitSeconds) break;
   }
+  if (filled < scaled(50)) sample.problems.push(`out of time: ${filled} namespaces are filled`);
 }
 
 const p99 = (values: readonly number[]): number =>
@@ -158,14 +162,17 @@ async function churn(test: Test, { name: prefix, seconds }: { readonly name: str
   return { call: Math.max(...[times.create, times.delete, times.get].map(p99)), start: p99(times.start), failures };
 }
 
-/** One call without pages. The answer is not parsed. @returns seconds */
-async function timeList({ kubeconfig }: ControlPlane, path: string): Promise<number> {
-  const connection = await Connection.open(await connectionOptionsOf(kubeconfig));
+/** One call without pages. The answer is not parsed. @returns seconds; Infinity, with a problem noted, if it fails */
+async function timeList({ plane, sample }: Test, path: string): Promise<number> {
+  const connection = await Connection.open(await connectionOptionsOf(plane.kubeconfig));
   const startMs = performance.now();
-  const limit = setTimeout(() => connection.abort(new Error(`${path} was not listed in 60 s`)), 60_000);
+  const limit = setTimeout(() => connection.abort(new Error('no answer in 60 s')), 60_000);
   try {
     await checked(connection.send('GET', path));
     return secondsSince(startMs);
+  } catch (error) {
+    sample.problems.push(`${path} was not listed: ${messageOf(error)}`);
+    return Infinity;
   } finally {
     clearTimeout(limit);
     connection.close();
@@ -173,12 +180,12 @@ async function timeList({ kubeconfig }: ControlPlane, path: string): Promise<num
 }
 
 async function measureObjectives(test: Test): Promise<void> {
-  const { plane, sample, scaled, say } = test;
+  const { sample, scaled, say } = test;
   say('20 changes a second');
   await createNamespace(test, 'churn');
   const lists = Array.from({ length: scaled(10) }, async (_, index) => {
     await sleep(5_000 * index);
-    return timeList(plane, '/api/v1/namespaces/load-0/pods');
+    return timeList(test, '/api/v1/namespaces/load-0/pods');
   });
   const [{ call, start, failures }, ...listSeconds] = await Promise.all([
     churn(test, { name: 'steady', seconds: 50 }),

@@ -7,7 +7,7 @@ import { numbered } from '../scheduler/copies.ts';
 import { startControlPlane } from './control-planes.ts';
 import { type Row, type Turn, atLeast, atMost, reach } from './row.ts';
 import { type Process, startMeter } from './usage.ts';
-import { callAll, connect, countEvents, deploymentOf, followReadyPods, simulateNodes } from './workloads.ts';
+import { callAll, connect, countEvents, deploymentOf, followReadyPods, simulateNodes, withRetries } from './workloads.ts';
 
 const common = {
   ready: { title: 'Ready pods' },
@@ -15,6 +15,7 @@ const common = {
   cpu: { title: 'CPU time for a pod, ms' },
   memory: { title: 'memory at the end, MiB' },
   events: { title: 'Events written' },
+  retries: { title: 'creates that the client retried' },
 };
 type Common = keyof typeof common;
 
@@ -37,8 +38,9 @@ async function rollOut(turn: Turn<Common>, { nodes, count, replicas, seconds }: 
   const names = numbered('load', scaled(count));
   const processes = [...plane.processes(), simulator.process()];
   const [meter, startMs] = [startMeter(processes), performance.now()];
-  callAll(names, (name) => api.resource(deployments).create(deploymentOf({ namespace: 'default', name }, replicas))) //
-    .catch((error: unknown) => sample.problems.push(`a Deployment was not created: ${messageOf(error)}`));
+  const create = (name: string): Promise<void> =>
+    withRetries(turn, () => api.resource(deployments).create(deploymentOf({ namespace: 'default', name }, replicas)));
+  callAll(names, create).catch((error: unknown) => sample.problems.push(`a create failed: ${messageOf(error)}`));
   const awaited = { what: 'pods are Ready', count: ready, total: names.length * replicas };
   const isDone = await reach(turn, { ...awaited, seconds: turn.limitSeconds ?? seconds });
   Object.assign(sample.figures, { ready: ready(), rate: (1000 * ready()) / (performance.now() - startMs) });

@@ -1,4 +1,5 @@
 /** The load that both sides get, over REST: simulated nodes, and workloads whose Ready pods are counted. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Deployment, type KubeObject, type Node, type PodTemplateSpec, nodes as nodeKind } from '@flotilla/api';
 import {
   type ApiClient,
@@ -6,6 +7,7 @@ import {
   type ResourceType,
   createApiClient,
   createInformer,
+  isAlreadyExists,
   keyOf,
   loadKubeconfig,
 } from '@flotilla/api-client';
@@ -111,6 +113,21 @@ export async function callAll<T>(items: readonly T[], call: (item: T) => Promise
     for (const item of rest) await call(item);
   };
   await Promise.all(Array.from({ length: 20 }, work));
+}
+
+/** Tries a create up to five times, as a busy server may time out. Each retry is counted. */
+export async function withRetries({ sample: { figures } }: Turn<'retries'>, create: () => Promise<unknown>): Promise<void> {
+  figures.retries ??= 0;
+  for (let tries = 1; ; tries++) {
+    try {
+      return void (await create());
+    } catch (error) {
+      if (tries > 1 && isAlreadyExists(error)) return;
+      if (tries === 5) throw error;
+      figures.retries++;
+      await sleep(1_000);
+    }
+  }
 }
 
 /** The Events that are stored. Both sides drop Events that they can't write in time. */
