@@ -70,11 +70,13 @@ export async function startFlotilla(scope: Teardown, shape: Shape): Promise<Cont
   return { cluster, kubeconfig: cluster.kubeconfig, processes };
 }
 
-/** For a real component: protobuf, and in effect no rate limit. */
-export const bestClientFlags = [
+/** For a real component: protobuf, in effect no rate limit, and a lease that an overloaded API server can't make it lose. */
+export const bestComponentFlags = [
   '--kube-api-content-type=application/vnd.kubernetes.protobuf',
   '--kube-api-qps=1000000',
   '--kube-api-burst=1000000',
+  '--leader-elect-lease-duration=10m',
+  '--leader-elect-renew-deadline=9m',
 ];
 
 /**
@@ -110,7 +112,7 @@ export async function startKubernetes(
     `--service-account-signing-key-file=${key}`,
   ]);
   if (!isApiServerOnly) {
-    const common = [`--kubeconfig=${kubeconfig}`, '--secure-port=0', ...bestClientFlags];
+    const common = [`--kubeconfig=${kubeconfig}`, '--secure-port=0', ...bestComponentFlags];
     await Promise.all([
       start('kube-scheduler', '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-scheduler', common),
       start('kube-controller-manager', '/api/v1/namespaces/default/serviceaccounts/default', [

@@ -16,7 +16,15 @@ import { type ControlPlane, connectionOptionsOf, startFlotilla } from './control
 import { type Planned, contentOf, daemonSetOf, plainDeploymentOf, workloadTypes } from './load-shape.ts';
 import { type Row, type Turn, atLeast, atMost, reach, secondsSince } from './row.ts';
 import { startMeter } from './usage.ts';
-import { type Nodes, type ReadyPods, callAll, connect, followReadyPods, simulateNodes, withRetries } from './workloads.ts';
+import {
+  type Nodes,
+  type ReadyPods,
+  callAll,
+  connect,
+  followReadyPods,
+  simulateNodes,
+  withRetries,
+} from './workloads.ts';
 
 const quantities = {
   pods: { title: 'Ready pods', goal: atLeast(150_000) },

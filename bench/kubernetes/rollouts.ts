@@ -7,7 +7,15 @@ import { numbered } from '../scheduler/copies.ts';
 import { startControlPlane } from './control-planes.ts';
 import { type Row, type Turn, atLeast, atMost, reach } from './row.ts';
 import { type Process, startMeter } from './usage.ts';
-import { callAll, connect, countEvents, deploymentOf, followReadyPods, simulateNodes, withRetries } from './workloads.ts';
+import {
+  callAll,
+  connect,
+  countEvents,
+  deploymentOf,
+  followReadyPods,
+  simulateNodes,
+  withRetries,
+} from './workloads.ts';
 
 const common = {
   ready: { title: 'Ready pods' },

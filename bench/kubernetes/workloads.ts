@@ -116,7 +116,10 @@ export async function callAll<T>(items: readonly T[], call: (item: T) => Promise
 }
 
 /** Tries a create up to five times, as a busy server may time out. Each retry is counted. */
-export async function withRetries({ sample: { figures } }: Turn<'retries'>, create: () => Promise<unknown>): Promise<void> {
+export async function withRetries(
+  { sample: { figures } }: Turn<'retries'>,
+  create: () => Promise<unknown>,
+): Promise<void> {
   figures.retries ??= 0;
   for (let tries = 1; ; tries++) {
     try {

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { type Cluster, type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
 import { kubernetesProgram } from '#tools/programs.js';
-import { type Program, type Side, bestClientFlags, startProgram } from '../kubernetes/control-planes.ts';
+import { type Program, type Side, bestComponentFlags, startProgram } from '../kubernetes/control-planes.ts';
 
 export interface SchedulerProcess extends Program {
   /** When its log said that it leads, which both do after their first lists. On the clock of `performance.now()`. */
@@ -17,7 +17,7 @@ export async function startScheduler(scope: Teardown, cluster: Cluster, { node }
   const kubeconfig = `--kubeconfig=${join(dirname(cluster.kubeconfig), 'kubeconfigs/scheduler')}`;
   const command =
     node === undefined
-      ? [kubernetesProgram('kube-scheduler'), kubeconfig, '--secure-port=0', ...bestClientFlags]
+      ? [kubernetesProgram('kube-scheduler'), kubeconfig, '--secure-port=0', ...bestComponentFlags]
       : [node, flotillaCommand, 'scheduler', kubeconfig, '--health-address=127.0.0.1:0'];
   let leadsMs = 0;
   let port: string | undefined;
