@@ -108,7 +108,7 @@ async function machinesOf(cluster: Cluster, count: number): Promise<readonly Mac
 /** Registers the nodes and runs their pods, over one connection, which is faster. */
 async function populate(cluster: Cluster, machines: readonly Machine[]): Promise<void> {
   const access = await loadKubeconfig(cluster.kubeconfig);
-  const client = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin' }).withBatchedCreates();
+  const client = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin' }).withBatchedWrites();
   const simulated = startSimulatedNodes({ client, count: machines.length, namePrefix });
   try {
     await simulated.ready;

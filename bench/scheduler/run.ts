@@ -60,7 +60,7 @@ export function resized(workload: Workload, scale: number): Workload {
 async function warmUp(clients: Clients, count: number): Promise<void> {
   const [names, namespace] = [numbered('warm-up', count), measuredNamespace];
   await storeCopies(clients, pods, { names, model: (name) => podOf(name, namespace, templates.plain) });
-  const batching = clients.client.withBatchedCreates();
+  const batching = clients.client.withBatchedWrites();
   await Promise.all(names.map((name) => bindPod(batching, { pod: { metadata: { namespace, name } }, node: 'none' })));
   await removeCopies(clients, pods, `${namespace}/warm-up-`);
 }

@@ -98,6 +98,23 @@ for (const [name, serverOf] of Object.entries(servers)) {
     await maps.delete(generated.metadata);
   });
 
+  t.test(`${name}: each of the writes in a batch has its own result`, async (t) => {
+    const maps = serverOf().client().withBatchedWrites().resource(configMaps);
+    const sent = ['a', 'b'].map((one) => configMap(`batch-${name}-${one}`));
+    const made = await Promise.all(sent.map((one) => maps.create(one, { metadataOnly: true })));
+    t.match(made, [
+      { data: { value: '1' }, metadata: { uid: String, resourceVersion: String } },
+      { kind: 'ConfigMap' },
+    ]);
+    const absent = configMap('absent');
+    const each = (write: (one: ConfigMap) => Promise<unknown>) => Promise.allSettled([...made, absent].map(write));
+    const results = (value: unknown) => [{ value }, { value }, { reason: { code: 404 } }];
+    t.match(await each((one) => maps.update({ ...one, data: { value: '2' } })), results({ data: { value: '2' } }));
+    const patch = { type: 'application/merge-patch+json', body: { data: { more: 'x' } } } as const;
+    t.match(await each((one) => maps.patch(one.metadata, patch)), results({ data: { value: '2', more: 'x' } }));
+    t.match(await each(async (one) => (await maps.delete(one.metadata)) ?? 'gone'), results('gone'));
+  });
+
   t.test(`${name}: lists with selectors and pages`, async (t) => {
     const maps = serverOf().client().resource(configMaps);
     for (let i = 0; i < 5; i++) await maps.create(configMap(`list-${name}-${i}`, String(i)));
@@ -202,6 +219,43 @@ for (const [name, serverOf] of Object.entries(servers)) {
     t.ok(isUnreachable(await failure(client.resource(configMaps).list())));
   });
 }
+
+t.test('an informer gets all of a list that is longer than a page, and then its changes', async (t) => {
+  const namespace = 'kube-public';
+  const maps = server.client('grpc').withBatchedWrites().resource(configMaps);
+  const create = (name: string) => maps.create({ ...configMap(name), metadata: { name, namespace } });
+  await Promise.all(Array.from({ length: 510 }, (_, i) => create(`long-${i}`)));
+  const group = createTaskGroup();
+  t.teardown(() => group.close());
+  for (const transport of ['grpc', 'rest'] as const) {
+    const hints = { omitManagedFields: true, coalesceMs: 10 };
+    const informer = createInformer(server.client(transport), configMaps, { namespace, hints });
+    informer.start(group);
+    await informer.waitForSync(group.signal);
+    t.equal(informer.list().filter(({ metadata }) => metadata.name.startsWith('long-')).length, 510);
+    const { metadata } = await create(`late-${transport}`);
+    await informer.waitForRevision(Number(metadata.resourceVersion), group.signal);
+    const managed = informer.list().filter((one) => one.metadata.managedFields);
+    t.equal(managed.length, transport === 'grpc' ? 0 : informer.size);
+  }
+});
+
+t.test('grpc: a busy watch that asks for it gets its events in fewer messages', async (t) => {
+  const maps = server.client('grpc').resource(configMaps);
+  const { metadata } = await maps.create(configMap('busy'));
+  const { resourceVersion } = metadata;
+  const watch = maps.watch({ fieldSelector: 'metadata.name=busy', resourceVersion, hints: { coalesceMs: 1000 } });
+  const events = watch[Symbol.asyncIterator]();
+  const startMs = performance.now();
+  // Each write waits for its event. The first 20 or so come at once.
+  for (let value = 2; value < 24; value++) {
+    await maps.update(configMap('busy', String(value)));
+    t.match(await events.next(), { value: { object: { data: { value: String(value) } } } });
+  }
+  t.ok(performance.now() - startMs >= 900);
+  await events.return?.();
+  await maps.delete(metadata);
+});
 
 t.test('grpc: a leader that was deposed writes nothing more', async (t) => {
   const terms: LeaderTerm[] = [];

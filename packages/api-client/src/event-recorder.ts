@@ -3,8 +3,11 @@
  *
  * - `record` never waits and never throws; events are for people, no work may depend on them.
  * - The same event again raises the count of the first instead of making another.
+ * - As in client-go, the tenth message for one object and reason, and those after it, share one event: "(combined from
+ *   similar events)". That ends after ten minutes without one.
  * - One object gets a burst of 25 events of each type, and then one every five minutes. The rest are dropped, and so are
- *   events that arrive while 1,000 wait to be written.
+ *   events that arrive while 10,000 wait to be written.
+ * - Events are written in batches where the transport has them, and yield to other work while the server is busy.
  */
 import { type Event, type KubeObject, events, timestamp } from '@flotilla/api';
 import {
@@ -14,11 +17,12 @@ import {
   createBoundedMap,
   messageOf,
   silentLogger,
+  sleep,
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
 import type { ApiClient } from './client/client.ts';
-import { isNamespaceTerminating, isNotFound } from './transport/errors.ts';
+import { isNamespaceTerminating, unlessNotFound } from './transport/errors.ts';
 
 export interface EventDraft {
   readonly type: 'Normal' | 'Warning';
@@ -45,123 +49,167 @@ export interface EventRecorderOptions {
   readonly component: string;
   /** The node name, for components that run on every node. */
   readonly host?: string | undefined;
+  /** False for a component that uses events.k8s.io in Kubernetes, where similar events are not combined. Default: true. */
+  readonly combinesSimilar?: boolean;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly logger?: Logger;
 }
 
-const maxWaiting = 1000;
+const maxWaiting = 10_000;
 const maxRemembered = 4096;
 const burst = 25;
 const refillMs = 300_000;
+const similarMax = 10;
+const similarForMs = 600_000;
+const batchMax = 100;
+/** After a batch, the recorder waits this many times as long as the server took. */
+const pausePerWrite = 4;
+const pauseMaxMs = 3000;
 
-interface Occurrence {
-  readonly about: EventSubject;
+/** One Event object, and its occurrences. */
+interface Series {
+  readonly involvedObject: Event['involvedObject'];
+  readonly firstMs: number;
+  count: number;
+  /** Set once the Event exists. */
+  name: string | undefined;
+}
+
+/** The state of a series that is to be written. */
+interface Update {
   readonly event: EventDraft;
-  readonly atMs: number;
+  readonly count: number;
+  readonly lastMs: number;
 }
 
 export function createEventRecorder(options: EventRecorderOptions): EventRecorder {
-  const {
-    client,
-    component,
-    host,
-    clock = systemClock,
-    randomness = systemRandomness,
-    logger = silentLogger,
-  } = options;
-  const resource = client.resource(events);
-  const written = createBoundedMap<string, Event>(maxRemembered);
-  const buckets = createBoundedMap<string, { tokens: number; atMs: number }>(maxRemembered);
-  const waiting: Occurrence[] = [];
+  const { client, combinesSimilar = true, clock = systemClock, randomness = systemRandomness } = options;
+  const { logger = silentLogger } = options;
+  const resource = client.withBatchedWrites().resource(events);
+  const known = createBoundedMap<string, Series>(maxRemembered);
+  const isAllowed = spamFilter(clock);
+  const isOneOfMany = combinesSimilar ? similarityCounter(clock) : () => false;
+  /** Oldest first. A series that occurs again while it waits is still written once. */
+  const waiting = new Map<Series, Update>();
   const closing = new AbortController();
+  const call = { signal: closing.signal, metadataOnly: true };
+  /** Aborted while somebody waits for the events. */
+  let patience = new AbortController();
   let writing: Promise<void> | undefined;
 
-  const allowed = (about: EventSubject, { type }: EventDraft, nowMs: number): boolean => {
-    const key = `${subjectKey(about)} ${type}`;
-    const bucket = buckets.get(key) ?? { tokens: burst, atMs: nowMs };
-    bucket.tokens = Math.min(burst, bucket.tokens + (nowMs - bucket.atMs) / refillMs);
-    bucket.atMs = nowMs;
-    buckets.set(key, bucket);
-    if (bucket.tokens < 1) return false;
-    bucket.tokens--;
-    return true;
-  };
-
-  const write = async ({ about, event, atMs }: Occurrence): Promise<void> => {
-    const key = [subjectKey(about), event.type, event.reason, event.message].join('\n');
-    const lastTimestamp = timestamp(atMs);
-    const previous = written.get(key);
-    if (previous) {
-      const count = (previous.count ?? 1) + 1;
-      const body = { count, lastTimestamp };
-      try {
-        const patch = { type: 'application/merge-patch+json', body } as const;
-        written.set(key, await resource.patch(previous.metadata, patch, { signal: closing.signal }));
-        return;
-      } catch (error) {
-        // Events live for an hour. If this one has expired, a new one is created.
-        if (!isNotFound(error)) throw error;
-      }
+  const write = async (series: Series, update: Update): Promise<void> => {
+    if (series.name !== undefined) {
+      const body = { count: update.count, lastTimestamp: timestamp(update.lastMs), message: update.event.message };
+      const at = { name: series.name, namespace: namespaceOf(series) };
+      // Events live for an hour. If this one has expired, a new one is created.
+      if (await unlessNotFound(resource.patch(at, { type: 'application/merge-patch+json', body }, call))) return;
     }
-    const suffix = Buffer.from(randomness.bytes(8)).toString('hex');
-    const made = eventOf({ about, event, component, host, name: `${about.metadata.name}.${suffix}`, lastTimestamp });
-    written.set(key, await resource.create(made, { signal: closing.signal }));
+    const name = `${series.involvedObject.name}.${Buffer.from(randomness.bytes(8)).toString('hex')}`;
+    await resource.create(eventOf({ ...series, name }, update, options), call);
+    series.name = name;
   };
-
+  const writeOrDrop = async ([series, update]: readonly [Series, Update]): Promise<void> => {
+    waiting.delete(series);
+    try {
+      await write(series, update);
+    } catch (error) {
+      const fields = { reason: update.event.reason, about: series.involvedObject.name, error: messageOf(error) };
+      if (!closing.signal.aborted && !isNamespaceTerminating(error)) logger.debug('failed to write an event', fields);
+    }
+  };
   const drain = async (): Promise<void> => {
-    for (let next = waiting.shift(); next && !closing.signal.aborted; next = waiting.shift()) {
-      try {
-        await write(next);
-      } catch (error) {
-        const fields = { reason: next.event.reason, about: next.about.metadata.name, error: messageOf(error) };
-        if (!closing.signal.aborted && !isNamespaceTerminating(error)) logger.debug('failed to write an event', fields);
-      }
+    const { transport } = client;
+    while (waiting.size > 0) {
+      const size = transport.writeMany && transport.protocol() === 'grpc' ? batchMax : 1;
+      const batch: [Series, Update][] = [];
+      for (const entry of waiting) if (batch.push(entry) === size) break;
+      const startMs = clock.monotonicMs();
+      await Promise.all(batch.map(writeOrDrop));
+      const pauseMs = Math.min(pausePerWrite * (clock.monotonicMs() - startMs), pauseMaxMs);
+      if (batch.length > 1 && pauseMs > 0) await sleep(clock, pauseMs, patience.signal);
     }
     writing = undefined;
   };
 
   return {
-    record(about, event) {
-      const atMs = clock.wallMs();
-      if (closing.signal.aborted || waiting.length >= maxWaiting || !allowed(about, event, clock.monotonicMs())) return;
-      waiting.push({ about, event, atMs });
+    record(about, draft) {
+      if (closing.signal.aborted || waiting.size >= maxWaiting) return;
+      const { apiVersion, kind, metadata } = about;
+      const { name, namespace, uid, resourceVersion } = metadata;
+      const subject = `${kind} ${namespace ?? ''}/${name} ${uid ?? ''} ${draft.type}`;
+      const similar = `${subject} ${draft.reason}`;
+      const isCombined = isOneOfMany(similar, draft.message);
+      const event = isCombined ? { ...draft, message: `(combined from similar events): ${draft.message}` } : draft;
+      const key = isCombined ? similar : `${similar}\n${draft.message}`;
+      const nowMs = clock.wallMs();
+      const involvedObject = { apiVersion, kind, name, namespace, uid, resourceVersion };
+      const series = known.get(key) ?? { involvedObject, firstMs: nowMs, count: 0, name: undefined };
+      known.set(key, series);
+      // An occurrence that is filtered still counts, and shows with the next one that is written.
+      series.count++;
+      if (!isAllowed(subject)) return;
+      waiting.set(series, { event, count: series.count, lastMs: nowMs });
       writing ??= drain();
     },
-    flush: async () => await writing,
+    async flush() {
+      patience.abort();
+      await writing;
+      if (!closing.signal.aborted) patience = new AbortController();
+    },
     close() {
       closing.abort();
-      waiting.length = 0;
+      patience.abort();
+      waiting.clear();
     },
   };
 }
 
-function subjectKey({ kind, metadata }: EventSubject): string {
-  return `${kind} ${metadata.namespace ?? ''}/${metadata.name} ${metadata.uid ?? ''}`;
+/** A token bucket for each key. The function takes a token, and returns whether there was one. */
+function spamFilter(clock: Clock): (key: string) => boolean {
+  const buckets = createBoundedMap<string, { readonly tokens: number; readonly atMs: number }>(maxRemembered);
+  return (key) => {
+    const nowMs = clock.monotonicMs();
+    const bucket = buckets.get(key) ?? { tokens: burst, atMs: nowMs };
+    const tokens = Math.min(burst, bucket.tokens + (nowMs - bucket.atMs) / refillMs);
+    if (tokens >= 1) buckets.set(key, { tokens: tokens - 1, atMs: nowMs });
+    return tokens >= 1;
+  };
 }
 
-interface EventParts {
-  readonly about: EventSubject;
-  readonly event: EventDraft;
-  readonly component: string;
-  readonly host: string | undefined;
-  readonly name: string;
-  readonly lastTimestamp: string;
+/** The function notes a message, and returns whether its key has had too many different ones lately. */
+function similarityCounter(clock: Clock): (key: string, message: string) => boolean {
+  const recent = createBoundedMap<string, { readonly messages: string[]; readonly atMs: number }>(maxRemembered);
+  return (key, message) => {
+    const nowMs = clock.monotonicMs();
+    const last = recent.get(key);
+    const messages = last && nowMs - last.atMs <= similarForMs ? last.messages : [];
+    recent.set(key, { messages, atMs: nowMs });
+    if (messages.includes(message) || messages.push(message) < similarMax) return false;
+    messages.shift();
+    return true;
+  };
 }
 
 /** Events about cluster-scoped objects live in `default`. */
-function eventOf({ about, event, component, host, name, lastTimestamp }: EventParts): Event {
-  const { apiVersion, kind, metadata } = about;
-  const { namespace, uid, resourceVersion } = metadata;
+function namespaceOf({ involvedObject }: Series): string {
+  return involvedObject.namespace ?? 'default';
+}
+
+function eventOf(
+  series: Series & { readonly name: string },
+  { event, count, lastMs }: Update,
+  { component, host }: EventRecorderOptions,
+): Event {
   return {
     apiVersion: 'v1',
     kind: 'Event',
-    metadata: { name, namespace: namespace ?? 'default' },
-    involvedObject: { apiVersion, kind, name: metadata.name, namespace, uid, resourceVersion },
+    metadata: { name: series.name, namespace: namespaceOf(series) },
+    involvedObject: series.involvedObject,
     ...event,
-    count: 1,
-    firstTimestamp: lastTimestamp,
-    lastTimestamp,
+    count,
+    firstTimestamp: timestamp(series.firstMs),
+    lastTimestamp: timestamp(lastMs),
     source: { component, host },
     reportingComponent: component,
     reportingInstance: host ?? '',

@@ -56,6 +56,7 @@ export {
   createInformer,
   withoutManagedFields,
 } from './informer/informer.ts';
+export { sharingParts } from './informer/sharing.ts';
 export { createServiceAccountClient } from './client/service-account-client.ts';
 export { setAddons } from './client/addon-settings.ts';
 export { keyOf, nameKey, nameOfKey, revisionOf } from './client/keys.ts';

@@ -42,7 +42,7 @@ for (const grpcEngine of ['builtin', 'grpc-js'] as const) {
       const { port } = server.address() as AddressInfo;
       const client = createApiClient({ transport: 'auto', grpcEngine, server: `http://127.0.0.1:${port}` });
       t.teardown(() => client.close());
-      const resource = client.withBatchedCreates().resource(endpointSlices);
+      const resource = client.withBatchedWrites().resource(endpointSlices);
       t.strictSame((await resource.list()).items, [slice]);
       t.strictSame(await resource.create(slice), slice);
       t.equal(grpcCalls, 1);

@@ -1,6 +1,7 @@
+import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { type ConfigMap, events } from '@flotilla/api';
-import { createEventRecorder, createMemoryServer } from '@flotilla/api-client';
-import { createManualClock } from '@flotilla/base';
+import { type Transport, clientOver, createEventRecorder, createMemoryServer } from '@flotilla/api-client';
+import { createManualClock, sleep } from '@flotilla/base';
 import t from 'tap';
 
 const about: ConfigMap = {
@@ -41,7 +42,7 @@ t.test('the same event again raises a count; another message makes another event
 
 t.test('an object with too many events is limited, others are not', async (t) => {
   const { recorder, recorded, clock } = setUp();
-  for (let i = 0; i < 100; i++) recorder.record(about, { type: 'Normal', reason: 'Seen', message: `number ${i}` });
+  for (let i = 0; i < 100; i++) recorder.record(about, { type: 'Normal', reason: `Seen${i}`, message: 'm' });
   recorder.record(
     { ...about, metadata: { ...about.metadata, uid: 'u2' } },
     { type: 'Normal', reason: 'Seen', message: 'x' },
@@ -63,7 +64,7 @@ t.test('a server that refuses or hangs is nobody’s problem', async (t) => {
   server.intercept = () => undefined;
   t.same(await recorded(), []);
   server.intercept = () => new Promise(() => undefined);
-  for (let i = 0; i < 5000; i++) {
+  for (let i = 0; i < 11_000; i++) {
     const uid = `u${i}`;
     recorder.record(
       { ...about, metadata: { ...about.metadata, uid } },
@@ -82,4 +83,45 @@ t.test('a flood of warnings does not hide the success that follows', async (t) =
     'FailedScheduling 25',
     'Scheduled 1',
   ]);
+});
+
+t.test('from the tenth message on, similar events are combined, as in client-go', async (t) => {
+  const { recorder, recorded, clock } = setUp();
+  const created = (i: number) => recorder.record(about, { type: 'Normal', reason: 'Created', message: `pod ${i}` });
+  const shown = async () => (await recorded()).map(({ message, count }) => `${message} x${count}`).sort();
+  for (let i = 1; i <= 30; i++) created(i);
+  await recorder.flush();
+  const first = Array.from({ length: 9 }, (_, i) => `pod ${i + 1} x1`);
+  t.same(await shown(), ['(combined from similar events): pod 25 x16', ...first]);
+  await clock.advance(300_000);
+  created(31);
+  await recorder.flush();
+  t.same(await shown(), ['(combined from similar events): pod 31 x22', ...first], 'filtered events count');
+  await clock.advance(600_001);
+  created(32);
+  await recorder.flush();
+  t.ok((await shown()).includes('pod 32 x1'));
+});
+
+t.test('a burst is written in batches, with pauses that follow how long the server takes', async (t) => {
+  const { server, clock } = setUp();
+  const sizes: number[] = [];
+  const writeMany: Transport['writeMany'] = async (writes) => {
+    sizes.push(writes.length);
+    await sleep(clock, 100);
+    return writes.map(({ body }) => ({ status: 'fulfilled', value: body }));
+  };
+  const client = clientOver({ ...server.client().transport, writeMany }, { fieldManager: 'test', fence: undefined });
+  const recorder = createEventRecorder({ client, component: 'test', clock });
+  for (let i = 0; i <= 1500; i++) {
+    const metadata = { ...about.metadata, uid: `u${i}` };
+    recorder.record({ ...about, metadata }, { type: 'Normal', reason: 'Seen', message: 'm' });
+  }
+  const pass = async (ms: number): Promise<void> => {
+    for (let passed = 0; passed < ms; passed += 10) await clock.advance(10).then(() => yieldTurn());
+  };
+  await pass(400);
+  t.same(sizes, [100]);
+  await pass(9000);
+  t.same(sizes, Array(15).fill(100));
 });

@@ -121,3 +121,20 @@ t.test('the back-off of a key doubles until it is forgotten, and leaves other ke
   queue.forget('a');
   t.equal(await delayOf('a'), 100);
 });
+
+t.test('the backlog waits for the work in progress, but does not starve', async (t) => {
+  const queue = createWorkQueue();
+  for (const key of ['new-1', 'new-2', 'hurried']) queue.addToBacklog(key);
+  queue.add('hurried');
+  queue.add('busy');
+  queue.addToBacklog('busy');
+  const taken: string[] = [];
+  for (let i = 0; i < 150; i++) {
+    const key = (await queue.next()) ?? '';
+    taken.push(key);
+    if (key === 'busy') queue.add(key);
+    queue.done(key);
+  }
+  t.same(taken.slice(0, 3), ['hurried', 'busy', 'busy']);
+  t.same([taken.indexOf('new-1'), taken.indexOf('new-2'), queue.size], [100, -1, 2]);
+});

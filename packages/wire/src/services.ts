@@ -187,10 +187,13 @@ export const resourcesService = {
   List: unary('/flotilla.v1.Resources/List', flotilla.v1.ListRequest, flotilla.v1.ListResponse),
   Watch: serverStream('/flotilla.v1.Resources/Watch', flotilla.v1.WatchRequest, flotilla.v1.WatchResponse),
   Create: unary('/flotilla.v1.Resources/Create', flotilla.v1.CreateRequest, flotilla.v1.ObjectResponse),
-  CreateMany: unary('/flotilla.v1.Resources/CreateMany', flotilla.v1.CreateManyRequest, flotilla.v1.CreateManyResponse),
+  CreateMany: unary('/flotilla.v1.Resources/CreateMany', flotilla.v1.CreateManyRequest, flotilla.v1.WriteManyResponse),
   Update: unary('/flotilla.v1.Resources/Update', flotilla.v1.UpdateRequest, flotilla.v1.ObjectResponse),
+  UpdateMany: unary('/flotilla.v1.Resources/UpdateMany', flotilla.v1.UpdateManyRequest, flotilla.v1.WriteManyResponse),
   Patch: unary('/flotilla.v1.Resources/Patch', flotilla.v1.PatchRequest, flotilla.v1.ObjectResponse),
+  PatchMany: unary('/flotilla.v1.Resources/PatchMany', flotilla.v1.PatchManyRequest, flotilla.v1.WriteManyResponse),
   Delete: unary('/flotilla.v1.Resources/Delete', flotilla.v1.DeleteRequest, flotilla.v1.ObjectResponse),
+  DeleteMany: unary('/flotilla.v1.Resources/DeleteMany', flotilla.v1.DeleteManyRequest, flotilla.v1.WriteManyResponse),
   Discover: unary('/flotilla.v1.Resources/Discover', flotilla.v1.DiscoverRequest, flotilla.v1.DiscoverResponse),
 } as const;
 

@@ -78,7 +78,7 @@ t.test('no pod is bound twice and no node is overcommitted while schedulers are 
   t.teardown(() => client.close());
   await createNodes(client);
   const placements = await followPods(t, client);
-  const creating = client.withBatchedCreates();
+  const creating = client.withBatchedWrites();
   for (let round = 0; round < rounds; round++) {
     const leader = await untilLed(cluster, 'kube-scheduler');
     const before = placements.bound();

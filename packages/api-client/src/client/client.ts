@@ -5,7 +5,7 @@
 import { type DeleteOptions, type Kind, type KubeObject, type Model, fillNullLists, livesOn } from '@flotilla/api';
 import { OperatingError, systemClock, systemRandomness } from '@flotilla/base';
 import { aggregatedTransport } from '../transport/aggregated-transport.ts';
-import { withBatchedCreates } from '../transport/batched-creates.ts';
+import { withBatchedWrites } from '../transport/batched-writes.ts';
 import { grpcTransport } from '../transport/grpc-transport.ts';
 import { asItIs, asObject, asStatus } from '../transport/json.ts';
 import { type CallObserver, observedTransport } from '../transport/observed-transport.ts';
@@ -89,8 +89,8 @@ export interface ApiClient {
   resource<T extends KubeObject>(type: ResourceType<T>): ResourceClient<T>;
   /** A client over the same connection whose writes carry the fence. Closing either closes the connection. */
   withFence(fence: Fence): ApiClient;
-  /** A client on the same connection that batches concurrent creates into one call. */
-  withBatchedCreates(): ApiClient;
+  /** A client on the same connection that batches concurrent writes into one call. Not for aggregated APIs. */
+  withBatchedWrites(): ApiClient;
   close(): void;
 }
 
@@ -194,7 +194,7 @@ export function clientOver(transport: Transport, writing: Writing): ApiClient {
     fence: writing.fence,
     resource: (type) => resourceClient(transport, type, writing),
     withFence: (fence) => clientOver(transport, { ...writing, fence }),
-    withBatchedCreates: () => clientOver(withBatchedCreates(transport), writing),
+    withBatchedWrites: () => clientOver(withBatchedWrites(transport), writing),
     close: () => transport.close(),
   };
 }

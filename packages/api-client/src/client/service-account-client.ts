@@ -48,14 +48,14 @@ export function createServiceAccountClient(options: ServiceAccountClientOptions)
       }
     }
   };
-  const { createMany } = transport;
+  const { writeMany } = transport;
   const authenticated: Transport = {
     ...transport,
     discover: (call) => send(call, () => transport.discover(call)),
     get: (ref, call) => send(call, () => transport.get(ref, call)),
     list: (ref, call) => send(call, () => transport.list(ref, call)),
     create: (ref, object, call) => send(call, () => transport.create(ref, object, call)),
-    ...(createMany && { createMany: (creations, call) => send(call, () => createMany(creations, call)) }),
+    ...(writeMany && { writeMany: (writes, call) => send(call, () => writeMany(writes, call)) }),
     update: (ref, object, call) => send(call, () => transport.update(ref, object, call)),
     patch: (ref, patch, call) => send(call, () => transport.patch(ref, patch, call)),
     delete: (ref, body, call) => send(call, () => transport.delete(ref, body, call)),

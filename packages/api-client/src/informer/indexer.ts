@@ -20,11 +20,14 @@ export interface ReadonlyIndexer<T extends KubeObject> {
   list(): readonly T[];
   /** The objects with `value` in that index. */
   byIndex(index: string, value: string): readonly T[];
+  countByIndex(index: string, value: string): number;
+  /** The values under which that index has objects. */
+  indexValues(index: string): readonly string[];
 }
 
 export interface Indexer<T extends KubeObject> extends ReadonlyIndexer<T> {
-  /** @returns the version that was replaced, if any. */
-  put(object: T): T | undefined;
+  /** @param key the object's key, if the caller has it. @returns the version that was replaced, if any. */
+  put(object: T, key?: string): T | undefined;
   remove(key: string): T | undefined;
   keys(): readonly string[];
   /** Adds indexes, which also cover the existing objects. An existing index of the same name is kept. */
@@ -33,32 +36,25 @@ export interface Indexer<T extends KubeObject> extends ReadonlyIndexer<T> {
 
 export function createIndexer<T extends KubeObject>(indexers: Indexers<T>): Indexer<T> {
   const objects = new Map<string, T>();
-  const all: Indexers<T> = { [namespaceIndex]: ({ metadata }) => [metadata.namespace ?? ''], ...indexers };
-  const indexes = new Map(
-    Object.entries(all).map(([name, valuesOf]) => [name, { valuesOf, sets: new Map<string, Map<string, T>>() }]),
-  );
+  const definitions = new Map(Object.entries<Indexers<T>[string]>({ [namespaceIndex]: namespaceOf, ...indexers }));
+  /** An index is built at its first use. */
+  const indexes = new Map<string, Index<T>>();
 
-  const unindex = (key: string, object: T): void => {
-    for (const { valuesOf, sets } of indexes.values()) {
-      for (const value of valuesOf(object)) {
-        const set = sets.get(value);
-        set?.delete(key);
-        if (set?.size === 0) sets.delete(value);
-      }
-    }
-  };
-  const index = (key: string, object: T): void => {
-    for (const { valuesOf, sets } of indexes.values()) indexIn(sets, valuesOf(object), key, object);
+  const setsOf = (name: string): Index<T>['sets'] => {
+    const known = indexes.get(name);
+    if (known) return known.sets;
+    const valuesOf = definitions.get(name);
+    assert(valuesOf !== undefined, `there is no index "${name}"`);
+    const index: Index<T> = { valuesOf, sets: new Map() };
+    indexes.set(name, index);
+    for (const [key, object] of objects) move(index, key, undefined, object);
+    return index.sets;
   };
 
   return {
     addIndexers(further) {
-      for (const [name, valuesOf] of Object.entries(further)) {
-        if (indexes.has(name)) continue;
-        const sets = new Map<string, Map<string, T>>();
-        indexes.set(name, { valuesOf, sets });
-        for (const [key, object] of objects) indexIn(sets, valuesOf(object), key, object);
-      }
+      for (const [name, valuesOf] of Object.entries(further))
+        if (!definitions.has(name)) definitions.set(name, valuesOf);
     },
     get size() {
       return objects.size;
@@ -66,32 +62,49 @@ export function createIndexer<T extends KubeObject>(indexers: Indexers<T>): Inde
     get: (key) => objects.get(key),
     list: () => [...objects.values()],
     keys: () => [...objects.keys()],
-    byIndex(name, value) {
-      const found = indexes.get(name);
-      assert(found !== undefined, `there is no index "${name}"`);
-      return [...(found.sets.get(value)?.values() ?? [])];
-    },
-    put(object) {
-      const key = keyOf(object);
+    byIndex: (name, value) => [...(setsOf(name).get(value)?.values() ?? none)],
+    countByIndex: (name, value) => setsOf(name).get(value)?.size ?? 0,
+    indexValues: (name) => [...setsOf(name).keys()],
+    put(object, key = keyOf(object)) {
       const old = objects.get(key);
-      if (old) unindex(key, old);
       objects.set(key, object);
-      index(key, object);
+      for (const index of indexes.values()) move(index, key, old, object);
       return old;
     },
     remove(key) {
       const old = objects.get(key);
-      if (old) unindex(key, old);
       objects.delete(key);
+      for (const index of indexes.values()) move(index, key, old, undefined);
       return old;
     },
   };
 }
 
-function indexIn<T>(sets: Map<string, Map<string, T>>, values: readonly string[], key: string, object: T): void {
+interface Index<T> {
+  readonly valuesOf: (object: T) => readonly string[];
+  /** Value → key → object. */
+  readonly sets: Map<string, Map<string, T>>;
+}
+
+const none: readonly never[] = [];
+
+function namespaceOf({ metadata }: KubeObject): readonly string[] {
+  return [metadata.namespace ?? ''];
+}
+
+/** Entries whose value stays are overwritten in place. They keep their position, and the one string that is their key. */
+function move<T>({ valuesOf, sets }: Index<T>, key: string, old: T | undefined, object: T | undefined): void {
+  const values: readonly string[] = object === undefined ? none : valuesOf(object);
+  for (const value of old === undefined ? none : valuesOf(old)) {
+    if (values.includes(value)) continue;
+    const set = sets.get(value);
+    set?.delete(key);
+    if (set?.size === 0) sets.delete(value);
+  }
+  if (object === undefined) return;
   for (const value of values) {
-    const set = sets.get(value) ?? new Map<string, T>();
-    set.set(key, object);
-    sets.set(value, set);
+    const set = sets.get(value);
+    if (set) set.set(key, object);
+    else sets.set(value, new Map<string, T>().set(key, object));
   }
 }

@@ -4,8 +4,8 @@ import type { TaskGroup } from '@flotilla/base';
 import type { ApiClient, ResourceType } from '../client/client.ts';
 import { type Informer, type InformerOptions, createInformer } from './informer.ts';
 
-/** The options that differ from kind to kind. */
-type OwnOptions<T extends KubeObject> = Pick<InformerOptions<T>, 'indexers' | 'transform'>;
+/** The options that may differ from kind to kind. */
+type OwnOptions<T extends KubeObject> = Pick<InformerOptions<T>, 'indexers' | 'transform' | 'hints'>;
 
 export interface InformerFactory {
   /** The shared informer of a kind. The first call creates it, with that call's options. */
@@ -19,7 +19,7 @@ export interface InformerFactory {
 
 export function createInformerFactory(
   client: ApiClient,
-  options: Omit<InformerOptions<KubeObject>, keyof OwnOptions<KubeObject>> = {},
+  options: Omit<InformerOptions<KubeObject>, 'indexers' | 'transform'> = {},
 ): InformerFactory {
   const informers = new Map<string, Informer<KubeObject>>();
   const started = new Set<Informer<KubeObject>>();

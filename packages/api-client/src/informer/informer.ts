@@ -25,7 +25,7 @@ import type { ApiClient, InNamespace, ResourceType } from '../client/client.ts';
 import { type Indexers, type ReadonlyIndexer, createIndexer } from './indexer.ts';
 import { keyOf, revisionOf } from '../client/keys.ts';
 import { createReflector } from './reflector.ts';
-import type { ObjectList, Selectors, WatchEvent } from '../transport/transport.ts';
+import type { ObjectList, ReadHints, Selectors, WatchEvent } from '../transport/transport.ts';
 
 export interface ChangeHandlers<T extends KubeObject> {
   added?(object: T): void;
@@ -43,6 +43,7 @@ export interface InformerOptions<T extends KubeObject> extends Selectors, InName
   readonly indexers?: Indexers<T> | undefined;
   /** Trims an object before it is cached, to save memory. It must keep the name, uid and resourceVersion. */
   readonly transform?: ((object: T) => T) | undefined;
+  readonly hints?: ReadHints | undefined;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly logger?: Logger;
@@ -71,6 +72,7 @@ export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {
  * server's.
  */
 export function withoutManagedFields<T extends KubeObject>(object: T): T {
+  if (object.metadata.managedFields === undefined) return object;
   const { managedFields: _, ...metadata } = object.metadata;
   return { ...object, metadata };
 }
@@ -95,9 +97,10 @@ export function createInformer<T extends KubeObject>(
   let revision = 0;
 
   const put = (object: T): void => {
-    const before = cache.get(keyOf(object));
+    const key = keyOf(object);
+    const before = cache.get(key);
     if (before && before.metadata.uid !== object.metadata.uid) remove(before, { finalStateUnknown: true });
-    const old = cache.put(object);
+    const old = cache.put(object, key);
     if (old?.metadata.resourceVersion === object.metadata.resourceVersion) return;
     for (const handler of handlers) {
       if (old) handler.updated?.(old, object);
@@ -114,7 +117,7 @@ export function createInformer<T extends KubeObject>(
   };
 
   const replace = ({ items, resourceVersion }: ObjectList<T>): void => {
-    const listed = new Set(items.map(keyOf));
+    const listed = new Set(cache.size === 0 ? [] : items.map(keyOf));
     for (const object of cache.list()) {
       if (!listed.has(keyOf(object))) remove(object, { finalStateUnknown: true });
     }
@@ -179,6 +182,8 @@ export function createInformer<T extends KubeObject>(
     get: (key) => cache.get(key),
     list: () => cache.list(),
     byIndex: (index, value) => cache.byIndex(index, value),
+    countByIndex: (index, value) => cache.countByIndex(index, value),
+    indexValues: (index) => cache.indexValues(index),
     start: (group) => group.run(`informer of ${type.plural}`, (signal) => reflector.run(signal)),
     hasSynced: () => synced,
     waitForSync: (signal) => until(() => synced, signal),

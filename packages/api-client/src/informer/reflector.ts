@@ -2,7 +2,7 @@
  * The reflector: keeps a sink equal to a collection by list and watch.
  *
  * - Lists are linearizable (no resourceVersion), so the cache of a new leader, or after a failover, never goes back in
- *   time.
+ *   time. A long list is read in pages or as a stream, so only what the transform keeps adds up in memory.
  * - A watch that ends or breaks is resumed from the last resourceVersion seen; bookmarks keep that current while the
  *   collection is idle. If the server reports the version as expired (410) or too large, the reflector relists.
  * - Failures back off from 0.8 to 30 s. A watch that ends within a second without an event counts as a failure.
@@ -22,7 +22,7 @@ import {
 } from '@flotilla/base';
 import type { InNamespace, ResourceClient } from '../client/client.ts';
 import { isExpired, isResourceVersionTooLarge } from '../transport/errors.ts';
-import type { ObjectList, Selectors, WatchEvent } from '../transport/transport.ts';
+import type { ObjectList, ReadHints, Selectors, WatchEvent } from '../transport/transport.ts';
 
 export interface ReflectorSink<T extends KubeObject> {
   /** The whole collection as of the list's version. */
@@ -35,6 +35,7 @@ export interface ReflectorOptions<T extends KubeObject> extends Selectors, InNam
   readonly resource: ResourceClient<T>;
   /** Applied to each object before the sink gets it. */
   readonly transform: (object: T) => T;
+  readonly hints?: ReadHints | undefined;
   readonly sink: ReflectorSink<T>;
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -52,10 +53,12 @@ export interface Reflector {
 const shortWatchMs = 1000;
 /** The time in which a new watch has to catch up. */
 const catchUpMs = 1000;
+/** As in client-go. */
+const pageSize = 500;
 
 export function createReflector<T extends KubeObject>(options: ReflectorOptions<T>): Reflector {
   const { resource, transform, sink, clock, randomness, logger, namespace, labelSelector, fieldSelector } = options;
-  const scope = { namespace, labelSelector, fieldSelector };
+  const scope = { namespace, labelSelector, fieldSelector, hints: { ...options.hints, wantsAllPages: true } };
   const backoff = createBackoff({ initialMs: 800, maxMs: 30_000 }, randomness);
   const sinkFailures = new WeakSet<Error>();
   let interruption = new AbortController();
@@ -86,9 +89,27 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
 
   const kept = (item: KubeObject): T => guarded(() => transform(item as T));
 
+  const listAll = async (signal: AbortSignal): Promise<ObjectList<T>> => {
+    const request = { ...scope, keep: kept, signal };
+    const pages = [await resource.list({ ...request, limit: pageSize })];
+    try {
+      for (let token = pages[0]?.continue; token; token = pages.at(-1)?.continue)
+        pages.push(await resource.list({ ...request, limit: pageSize, continue: token }));
+    } catch (error) {
+      // The store was compacted between two pages, and might be again.
+      if (isExpired(error)) return await resource.list(request);
+      throw error;
+    }
+    return {
+      resourceVersion: pages[0]?.resourceVersion ?? '',
+      continue: '',
+      items: pages.flatMap(({ items }) => items),
+    };
+  };
+
   const listOnce = async (signal: AbortSignal): Promise<void> => {
     isListing = true;
-    const list = await resource.list({ ...scope, keep: kept, signal }).finally(() => (isListing = false));
+    const list = await listAll(signal).finally(() => (isListing = false));
     if (signal.aborted) return;
     guarded(() => sink.replace(list));
     version = list.resourceVersion;
@@ -104,7 +125,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
       for await (const event of resource.watch({ ...scope, ...limits, resourceVersion: version, signal })) {
         if (signal.aborted) return;
         worked ||= event.type !== 'BOOKMARK';
-        guarded(() => sink.apply(event.type === 'BOOKMARK' ? event : { ...event, object: kept(event.object) }));
+        guarded(() => sink.apply(event.type === 'BOOKMARK' ? event : { type: event.type, object: kept(event.object) }));
         version = event.object.metadata.resourceVersion;
         if (event.type === 'BOOKMARK') relistIfBehind();
       }

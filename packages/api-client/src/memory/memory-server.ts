@@ -145,7 +145,7 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
       // The token is the position of the next page. Unlike on a real server, that page shows the state at the later
       // call.
       const start = Number(options.continue ?? 0);
-      const end = start + (options.limit ?? all.length);
+      const end = start + (options.hints?.wantsAllPages ? all.length : (options.limit ?? all.length));
       const { keep = asItIs } = options;
       const items = all.slice(start, end).map((object) => keep(kind.fromStored(object)));
       return { resourceVersion: String(history.revision), continue: end < all.length ? String(end) : '', items };

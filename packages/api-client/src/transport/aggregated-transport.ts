@@ -5,7 +5,7 @@
  */
 import { ApiError } from '@flotilla/api';
 import { isNotFound, isUnimplemented } from './errors.ts';
-import type { Transport } from './transport.ts';
+import { type Transport, writeAlone } from './transport.ts';
 
 export function aggregatedTransport(
   transport: Transport,
@@ -45,15 +45,9 @@ export function aggregatedTransport(
       }
     },
     create: (ref, object, options) => either((by) => by.create(ref, object, options)),
-    ...(transport.createMany && {
-      createMany: (creations, call) =>
-        either(
-          (by) =>
-            by.createMany?.(creations, call) ??
-            Promise.allSettled(
-              creations.map(({ ref, object, options }) => by.create(ref, object, { ...options, ...call })),
-            ),
-        ),
+    ...(transport.writeMany && {
+      writeMany: (writes, call) =>
+        either((by) => by.writeMany?.(writes, call) ?? Promise.allSettled(writes.map((one) => writeAlone(by, one)))),
     }),
     update: (ref, object, options) => either((by) => by.update(ref, object, options)),
     patch: (ref, patch, options) => either((by) => by.patch(ref, patch, options)),

@@ -18,12 +18,13 @@ import { apiUnimplemented, unreachable } from './errors.ts';
 import { apiErrorOf, asItIs, badResponse, parseJson, parseObject } from './json.ts';
 import {
   type BearerToken,
-  type CallOptions,
   type Fence,
+  type ListOptions,
+  type ObjectList,
   type ResourceRef,
   type Transport,
   type WatchEvent,
-  type WriteOptions,
+  type Write,
   authorizationOf,
 } from './transport.ts';
 
@@ -40,7 +41,15 @@ export interface GrpcTransportOptions {
 /** The trailer that carries the Status of a rejected call, as JSON. */
 const statusTrailer = 'flotilla-status-bin';
 
+const methods = { create: 'Create', update: 'Update', patch: 'Patch', delete: 'Delete' } as const;
+const initialEvents = {
+  send_initial_events: true,
+  resource_version_match: 'NotOlderThan',
+  allow_watch_bookmarks: true,
+};
+
 type WireEvent = flotilla.v1.IWatchEvent;
+type WireWrite = flotilla.v1.ICreateRequest & flotilla.v1.IPatchRequest & flotilla.v1.IDeleteRequest;
 
 export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTransportOptions): Transport {
   const channel = openChannel({ target, engine, ...(tls && { tls }) });
@@ -71,12 +80,25 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
       }
     },
   };
-  const object = async (
-    options: CallOptions,
-    send: (rpc: RpcOptions) => Promise<flotilla.v1.ObjectResponse>,
-  ): Promise<unknown> => {
-    const response = await calls.unary(options, true, send);
-    return parseJson(response.object);
+  const alone = async (write: Write): Promise<unknown> => {
+    const send = resources[methods[write.verb]];
+    const { object } = await calls.unary(write.options, true, (rpc) => send(requestOf(write), rpc));
+    return resultOf(write, object);
+  };
+
+  /** Lists by a watch that begins with the current state. Neither side ever holds the JSON of the whole list. */
+  const streamedList = async (ref: ResourceRef, { keep = asItIs, ...options }: ListOptions): Promise<ObjectList> => {
+    const request = { ...readFields(ref, options), ...initialEvents };
+    const items: KubeObject[] = [];
+    for await (const { events } of calls.stream(options, (rpc) => resources.Watch(request, rpc))) {
+      for (const event of events) {
+        const { type, object } = eventOf(event);
+        // The first bookmark ends the initial events.
+        if (type === 'BOOKMARK') return { resourceVersion: object.metadata.resourceVersion ?? '', continue: '', items };
+        items.push(keep(object));
+      }
+    }
+    throw unreachable(target, new Error('the watch ended before its initial events did'));
   };
 
   return {
@@ -86,21 +108,21 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
       const { documents } = await calls.unary(options, true, (rpc) => resources.Discover({}, rpc));
       return documents.map(parseJson);
     },
-    get: (ref, options) => {
+    async get(ref, options) {
       const request = { ref: wireRef(ref), resource_version: options.resourceVersion ?? '' };
-      return object(options, (rpc) => resources.Get(request, rpc));
+      return parseJson((await calls.unary(options, true, (rpc) => resources.Get(request, rpc))).object);
     },
-    async list(ref, { keep = asItIs, ...options }) {
+    async list(ref, options) {
+      const { keep = asItIs, hints } = options;
       const request = {
-        ref: wireRef(ref),
-        resource_version: options.resourceVersion ?? '',
+        ...readFields(ref, options),
         resource_version_match: options.resourceVersionMatch ?? '',
-        label_selector: options.labelSelector ?? '',
-        field_selector: options.fieldSelector ?? '',
         limit: options.limit ?? 0,
         continue: options.continue ?? '',
       };
       const response = await calls.unary(options, true, (rpc) => resources.List(request, rpc));
+      // Further pages would be read from the store, and the stream comes from the watch cache.
+      if (response.continue !== '' && hints?.wantsAllPages) return await streamedList(ref, options);
       return {
         resourceVersion: response.resource_version,
         continue: response.continue,
@@ -109,10 +131,8 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
     },
     async *watch(ref, options) {
       const request = {
-        ref: wireRef(ref),
-        resource_version: options.resourceVersion ?? '',
-        label_selector: options.labelSelector ?? '',
-        field_selector: options.fieldSelector ?? '',
+        ...readFields(ref, options),
+        coalesce_ms: options.hints?.coalesceMs ?? 0,
         allow_watch_bookmarks: options.allowWatchBookmarks ?? false,
         timeout_seconds: options.timeoutSeconds ?? 0,
       };
@@ -120,33 +140,17 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
         for (const event of events) yield eventOf(event);
       }
     },
-    create: (ref, body, options) => {
-      const request = { ref: wireRef(ref), object: bytesOf(body), ...writeFields(options) };
-      return object(options, (rpc) => resources.Create(request, rpc));
-    },
-    async createMany(creations, options) {
-      const requests = creations.map(({ ref, object: body, options: fields }) => ({
-        ref: wireRef(ref),
-        object: bytesOf(body),
-        ...writeFields(fields),
-      }));
-      const { outcomes } = await calls.unary(options, true, (rpc) => resources.CreateMany({ requests }, rpc));
-      if (outcomes.length !== creations.length)
-        throw badResponse(`${outcomes.length} results for ${creations.length} creates`);
-      return outcomes.map(settledOf);
-    },
-    update: (ref, body, options) => {
-      const request = { ref: wireRef(ref), object: bytesOf(body), ...writeFields(options) };
-      return object(options, (rpc) => resources.Update(request, rpc));
-    },
-    patch: (ref, { type, body, force = false }, options) => {
-      const request = { ref: wireRef(ref), content_type: type, patch: bytesOf(body), ...writeFields(options), force };
-      return object(options, (rpc) => resources.Patch(request, rpc));
-    },
-    delete: (ref, body, options) => {
-      const { fence, dry_run } = writeFields(options);
-      const request = { ref: wireRef(ref), options: bytesOf(body), fence, dry_run };
-      return object(options, (rpc) => resources.Delete(request, rpc));
+    create: (ref, body, options) => alone({ verb: 'create', ref, body, options }),
+    update: (ref, body, options) => alone({ verb: 'update', ref, body, options }),
+    patch: (ref, body, options) => alone({ verb: 'patch', ref, body, options }),
+    delete: (ref, body, options) => alone({ verb: 'delete', ref, body, options }),
+    async writeMany(writes, options) {
+      const send = resources[`${methods[writes[0]?.verb ?? 'create']}Many`];
+      const requests = writes.map(requestOf);
+      const { outcomes } = await calls.unary(options, true, (rpc) => send({ requests }, rpc));
+      if (outcomes.length !== writes.length)
+        throw badResponse(`${outcomes.length} results for ${writes.length} writes`);
+      return writes.map((one, i) => settledOf(one, outcomes[i] ?? {}));
     },
     close() {
       scope.close();
@@ -170,22 +174,50 @@ function wireFence(fence: Fence | undefined): flotilla.v1.IFence | null {
   return fence ? { key: fence.key, create_revision: fence.createRevision } : null;
 }
 
-function writeFields({ fence, fieldManager, fieldValidation, dryRun }: WriteOptions) {
+function readFields(ref: ResourceRef, { resourceVersion, labelSelector, fieldSelector, hints }: ListOptions) {
   return {
+    ref: wireRef(ref),
+    resource_version: resourceVersion ?? '',
+    label_selector: labelSelector ?? '',
+    field_selector: fieldSelector ?? '',
+    omit_managed_fields: hints?.omitManagedFields ?? false,
+  };
+}
+
+function requestOf(write: Write): WireWrite {
+  const { fence, fieldManager, fieldValidation, dryRun, metadataOnly } = write.options;
+  const fields = {
+    ref: wireRef(write.ref),
     fence: wireFence(fence),
     field_manager: fieldManager ?? '',
     field_validation: fieldValidation ?? '',
     dry_run: dryRun ?? false,
   };
+  switch (write.verb) {
+    case 'create':
+    case 'update':
+      return { object: bytesOf(write.body), metadata_only: metadataOnly ?? false, ...fields };
+    case 'patch': {
+      const { type, body, force = false } = write.body;
+      return { content_type: type, patch: bytesOf(body), force, ...fields };
+    }
+    case 'delete':
+      return { options: bytesOf(write.body), ...fields };
+  }
+}
+
+function resultOf({ verb, body, options }: Write, bytes: Uint8Array): unknown {
+  const isPartial = options.metadataOnly === true && (verb === 'create' || verb === 'update');
+  return isPartial ? Object.assign({}, body, parseObject(bytes)) : parseJson(bytes);
 }
 
 function bytesOf(body: unknown): Uint8Array {
   return Buffer.from(JSON.stringify(body));
 }
 
-function settledOf({ object, rejection }: flotilla.v1.ICreateOutcome): PromiseSettledResult<unknown> {
+function settledOf(write: Write, { object, rejection }: flotilla.v1.IWriteOutcome): PromiseSettledResult<unknown> {
   if (rejection && rejection.length > 0) return { status: 'rejected', reason: apiErrorOf(500, parseJson(rejection)) };
-  return { status: 'fulfilled', value: parseJson(object ?? new Uint8Array(0)) };
+  return { status: 'fulfilled', value: resultOf(write, object ?? new Uint8Array(0)) };
 }
 
 function eventOf({ type, object }: WireEvent): WatchEvent<KubeObject> {

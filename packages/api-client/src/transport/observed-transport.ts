@@ -11,6 +11,9 @@ export type CallObserver = (call: {
   readonly seconds: number;
 }) => void;
 
+const methods = { create: 'POST', update: 'PUT', patch: 'PATCH', delete: 'DELETE' };
+const successOf = (method: string): number => (method === 'POST' ? 201 : 200);
+
 export function observedTransport(transport: Transport, onCall: CallObserver, clock: Clock): Transport {
   const report = (method: string, startedMs: number, code: number | undefined): void =>
     onCall({ method, code, seconds: (clock.monotonicMs() - startedMs) / 1000 });
@@ -18,28 +21,29 @@ export function observedTransport(transport: Transport, onCall: CallObserver, cl
     const startedMs = clock.monotonicMs();
     try {
       const response = await call();
-      report(method, startedMs, method === 'POST' ? 201 : 200);
+      report(method, startedMs, successOf(method));
       return response;
     } catch (error) {
       report(method, startedMs, statusCodeOf(error));
       throw error;
     }
   };
-  const { createMany } = transport;
+  const { writeMany } = transport;
   return {
     ...transport,
     get: (ref, options) => observed('GET', () => transport.get(ref, options)),
     list: (ref, options) => observed('GET', () => transport.list(ref, options)),
     create: (ref, object, options) => observed('POST', () => transport.create(ref, object, options)),
-    ...(createMany && {
-      async createMany(creations, options) {
+    ...(writeMany && {
+      async writeMany(writes, options) {
         const startedMs = clock.monotonicMs();
-        const outcomes = await createMany(creations, options).catch((error: unknown) => {
-          report('POST', startedMs, statusCodeOf(error));
+        const method = methods[writes[0]?.verb ?? 'create'];
+        const outcomes = await writeMany(writes, options).catch((error: unknown) => {
+          report(method, startedMs, statusCodeOf(error));
           throw error;
         });
         for (const one of outcomes)
-          report('POST', startedMs, one.status === 'rejected' ? statusCodeOf(one.reason) : 201);
+          report(method, startedMs, one.status === 'rejected' ? statusCodeOf(one.reason) : successOf(method));
         return outcomes;
       },
     }),

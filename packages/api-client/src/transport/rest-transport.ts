@@ -65,11 +65,11 @@ export function restTransport(options: RestTransportOptions): Transport {
     get: (ref, { resourceVersion, query, signal }) =>
       call({ method: 'GET', path: restPath(ref) + restQuery({ ...query, resourceVersion }), signal }),
     async list(ref, { signal, keep = asItIs, ...query }) {
-      const list = listOf(await call({ method: 'GET', path: restPath(ref) + restQuery(query), signal }));
+      const list = listOf(await call({ method: 'GET', path: restPath(ref) + restQuery({ ...query, hints: undefined }), signal }));
       return { ...list, items: list.items.map(keep) };
     },
     async *watch(ref, { signal, ...query }) {
-      const path = restPath(ref) + restQuery({ ...query, watch: true });
+      const path = restPath(ref) + restQuery({ ...query, hints: undefined, watch: true });
       const open = scope.enter({ signal });
       try {
         const response = await connection.send({ method: 'GET', path, signal: open.signal });

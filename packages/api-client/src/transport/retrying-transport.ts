@@ -26,15 +26,13 @@ export function retryingTransport(
       }
     }
   };
-  const { createMany } = transport;
+  const { writeMany } = transport;
   return {
     ...transport,
     get: (ref, options) => withRetries(options, () => transport.get(ref, options)),
     list: (ref, options) => withRetries(options, () => transport.list(ref, options)),
     create: (ref, object, options) => withRetries(options, () => transport.create(ref, object, options)),
-    ...(createMany && {
-      createMany: (creations, options) => withRetries(options, () => createMany(creations, options)),
-    }),
+    ...(writeMany && { writeMany: (writes, options) => withRetries(options, () => writeMany(writes, options)) }),
     update: (ref, object, options) => withRetries(options, () => transport.update(ref, object, options)),
     patch: (ref, patch, options) => withRetries(options, () => transport.patch(ref, patch, options)),
     delete: (ref, body, options) => withRetries(options, () => transport.delete(ref, body, options)),

@@ -47,7 +47,18 @@ export interface Selectors {
   readonly fieldSelector?: string | undefined;
 }
 
+/** Ways to make a read cheaper. Only the gRPC API has them; other transports ignore them. */
+export interface ReadHints {
+  /** The caller does not read `managedFields`. */
+  readonly omitManagedFields?: boolean | undefined;
+  /** The caller of a list wants all pages. They may be streamed, and returned as one page regardless of `limit`. */
+  readonly wantsAllPages?: boolean | undefined;
+  /** The events of a busy watch may wait this long, to arrive together. */
+  readonly coalesceMs?: number | undefined;
+}
+
 export interface ListOptions extends CallOptions, Selectors {
+  readonly hints?: ReadHints | undefined;
   readonly resourceVersion?: string | undefined;
   readonly resourceVersionMatch?: 'Exact' | 'NotOlderThan' | undefined;
   readonly limit?: number | undefined;
@@ -57,6 +68,7 @@ export interface ListOptions extends CallOptions, Selectors {
 }
 
 export interface WatchOptions extends CallOptions, Selectors {
+  readonly hints?: ReadHints | undefined;
   /** Watch from after this version. If absent, the current state comes first. */
   readonly resourceVersion?: string | undefined;
   readonly allowWatchBookmarks?: boolean | undefined;
@@ -68,13 +80,28 @@ export interface WriteOptions extends CallOptions {
   readonly fieldManager?: string | undefined;
   readonly fieldValidation?: 'Ignore' | 'Warn' | 'Strict' | undefined;
   readonly dryRun?: boolean | undefined;
+  /** The caller of a create or update reads only the result's metadata. The rest may then be what was sent. */
+  readonly metadataOnly?: boolean | undefined;
 }
 
-/** One create in a batch. */
-export interface Creation {
-  readonly ref: ResourceRef;
-  readonly object: unknown;
-  readonly options: Omit<WriteOptions, 'signal'>;
+/** One write in a batch. */
+export type Write = { readonly ref: ResourceRef; readonly options: WriteOptions } & (
+  | { readonly verb: 'create' | 'update'; readonly body: unknown }
+  | { readonly verb: 'patch'; readonly body: Patch }
+  | { readonly verb: 'delete'; readonly body: DeleteOptions }
+);
+
+/** Sends a write in a call of its own. */
+export function writeAlone(transport: Transport, write: Write): Promise<unknown> {
+  switch (write.verb) {
+    case 'create':
+    case 'update':
+      return transport[write.verb](write.ref, write.body, write.options);
+    case 'patch':
+      return transport.patch(write.ref, write.body, write.options);
+    case 'delete':
+      return transport.delete(write.ref, write.body, write.options);
+  }
 }
 
 /** The media type of a patch decides how it is applied. */
@@ -118,15 +145,15 @@ export interface Transport {
   /** Ends normally when the watch times out on the server. An ERROR event is thrown as `ApiError`. */
   watch(ref: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent>;
   create(ref: ResourceRef, object: unknown, options: WriteOptions): Promise<unknown>;
-  /**
-   * Batched creates on one resource or subresource. The results are in request order. Absent if the protocol has no
-   * batches.
-   */
-  createMany?(creations: readonly Creation[], options: CallOptions): Promise<readonly PromiseSettledResult<unknown>[]>;
   update(ref: ResourceRef, object: unknown, options: WriteOptions): Promise<unknown>;
   patch(ref: ResourceRef, patch: Patch, options: WriteOptions): Promise<unknown>;
   /** Returns the object, or for most kinds a Status if it was removed at once. */
   delete(ref: ResourceRef, body: DeleteOptions, options: WriteOptions): Promise<unknown>;
+  /**
+   * Writes with one verb, on one resource or subresource, in one call. The results are in request order. Absent if the
+   * protocol has no batches.
+   */
+  writeMany?(writes: readonly Write[], options: CallOptions): Promise<readonly PromiseSettledResult<unknown>[]>;
   /** Cancels all calls and closes the connections. */
   close(): void;
 }

@@ -4,10 +4,11 @@
  * - Deduplicated: a key waits at most once, however often it is added.
  * - Exclusive: two workers never process the same key at once. A key that is added meanwhile is requeued after `done`.
  * - Fair: keys are processed in the order in which they were added.
+ * - Work in progress first: keys in the backlog wait for the others, so that in a burst early work also finishes early.
  * - `addAfter` keeps the earliest of several delays. `addRateLimited` uses a per-key backoff, which `forget` resets.
  *
- * Invariants: a key in `waiting` is in `dirty`; a key in `dirty` and in `processing` is not in `waiting`; `idle`
- * workers exist only while `waiting` is empty.
+ * Invariants: a waiting key is in `dirty`, and in either `waiting` or `backlog`; a key in `dirty` and in `processing` is
+ * in neither; `idle` workers exist only while no key waits.
  */
 import { type Backoff, type BackoffOptions, type Clock, type Randomness, type Timer } from '@flotilla/base';
 import { createBackoff, systemClock, systemRandomness } from '@flotilla/base';
@@ -38,6 +39,8 @@ export interface WorkQueue {
   /** How long each running key has been processed, in milliseconds. */
   workingMs(): readonly number[];
   add(key: string): void;
+  /** Adds a key that begins new work. `add` takes it out of the backlog. */
+  addToBacklog(key: string): void;
   addAfter(key: string, delayMs: number): void;
   addRateLimited(key: string): void;
   /** Resets the key's back-off. Call it after a success. */
@@ -52,16 +55,21 @@ export interface WorkQueue {
 }
 
 const defaultBackoff: BackoffOptions = { initialMs: 5, maxMs: 1_000_000 };
+/** The backlog gets a turn after this many other keys, so it never starves. */
+const overtakesMax = 100;
 
 export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   const { clock = systemClock, randomness = systemRandomness, backoff = defaultBackoff, observer } = options;
   /** Key → the monotonic time when it was added; oldest first. */
   const waiting = new Map<string, number>();
+  const backlog = new Map<string, number>();
   /**
    * Positioned before the oldest key. A new iterator would skip over all deleted entries, which is quadratic in a long
    * queue.
    */
-  const line = waiting.keys();
+  const line = waiting.entries();
+  const backlogLine = backlog.entries();
+  let overtakes = 0;
   const dirty = new Set<string>();
   const processing = new Map<string, number>();
   const idle: ((key: string | undefined) => void)[] = [];
@@ -70,29 +78,35 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   let closed = false;
 
   const take = (): string | undefined => {
-    const key = waiting.size > 0 ? line.next().value : undefined;
-    if (key === undefined) return undefined;
+    const isBacklogsTurn = backlog.size > 0 && (waiting.size === 0 || overtakes >= overtakesMax);
+    if (!isBacklogsTurn && waiting.size === 0) return undefined;
+    const [key = '', sinceMs = 0] = (isBacklogsTurn ? backlogLine : line).next().value ?? [];
+    (isBacklogsTurn ? backlog : waiting).delete(key);
+    overtakes = isBacklogsTurn || backlog.size === 0 ? 0 : overtakes + 1;
     const nowMs = clock.monotonicMs();
-    observer?.taken(nowMs - (waiting.get(key) ?? nowMs));
-    waiting.delete(key);
+    observer?.taken(nowMs - sinceMs);
     dirty.delete(key);
     processing.set(key, nowMs);
     return key;
   };
   const offer = (): void => {
-    while (waiting.size > 0) {
+    while (waiting.size + backlog.size > 0) {
       const worker = idle.shift();
       if (!worker) return;
       worker(take());
     }
   };
-  const add = (key: string): void => {
+  const addTo = (lane: Map<string, number>, key: string): void => {
     if (closed || dirty.has(key)) return;
     dirty.add(key);
     observer?.added();
     if (processing.has(key)) return;
-    waiting.set(key, clock.monotonicMs());
+    lane.set(key, clock.monotonicMs());
     offer();
+  };
+  const add = (key: string): void => {
+    if (backlog.delete(key)) waiting.set(key, clock.monotonicMs());
+    else addTo(waiting, key);
   };
   const addAfter = (key: string, delayMs: number): void => {
     if (closed) return;
@@ -110,19 +124,21 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
 
   return {
     get size() {
-      return waiting.size;
+      return waiting.size + backlog.size;
     },
     get working() {
       return processing.size;
     },
     get oldestMs() {
       const [waitingSince = Infinity] = waiting.values();
+      const [backlogSince = Infinity] = backlog.values();
       const [workedOnSince = Infinity] = processing.values();
-      const sinceMs = Math.min(waitingSince, workedOnSince);
+      const sinceMs = Math.min(waitingSince, backlogSince, workedOnSince);
       return sinceMs === Infinity ? 0 : clock.monotonicMs() - sinceMs;
     },
     workingMs: () => [...processing.values()].map((sinceMs) => clock.monotonicMs() - sinceMs),
     add,
+    addToBacklog: (key) => addTo(backlog, key),
     addAfter,
     addRateLimited(key) {
       const failure = failures.get(key) ?? { backoff: createBackoff(backoff, randomness), count: 0 };
@@ -164,6 +180,7 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
       for (const { timer } of delayed.values()) timer.cancel();
       delayed.clear();
       waiting.clear();
+      backlog.clear();
       dirty.clear();
       for (const give of idle.splice(0)) give(undefined);
     },

@@ -24,7 +24,7 @@ export interface QueueLimits {
 }
 
 /** The most events in a batch, so that a message on the wire stays moderate in size. */
-const batchMax = 128;
+export const batchMax = 128;
 
 export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
   readonly #selects: Selects;

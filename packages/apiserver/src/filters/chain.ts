@@ -3,7 +3,7 @@
  *
  *     authentication → audit → impersonation → priority and fairness → authorization → (handler) → metrics
  *
- * A *call* is one HTTP request or one gRPC call. It carries one API request, or a batch of them (`CreateMany`).
+ * A *call* is one HTTP request or one gRPC call. It carries one API request, or a batch of them (such as `CreateMany`).
  * Authentication, impersonation and the seat belong to the call; audit, authorization and metrics to each request.
  * What differs between the protocols is behind `CallHead` and `RequestResolver`.
  */

@@ -36,8 +36,11 @@ const seated: ReadonlySet<Method> = new Set<Method>([
   resourcesService.Create,
   resourcesService.CreateMany,
   resourcesService.Update,
+  resourcesService.UpdateMany,
   resourcesService.Patch,
+  resourcesService.PatchMany,
   resourcesService.Delete,
+  resourcesService.DeleteMany,
 ]);
 
 /** Stands in for the user of a bearer token until the token is verified. */

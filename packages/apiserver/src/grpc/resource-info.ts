@@ -27,7 +27,7 @@ export interface ResourceMessage {
   readonly field_selector?: string;
   readonly label_selector?: string;
   readonly dry_run?: boolean | null;
-  readonly content_type?: string;
+  readonly content_type?: string | null;
 }
 
 export interface ResourceInfo extends RequestInfo {

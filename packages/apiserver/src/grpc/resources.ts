@@ -14,7 +14,7 @@ import {
   resourceOf,
   timeout,
 } from '@flotilla/api';
-import { startTimer } from '@flotilla/base';
+import { sleep, startTimer, systemClock } from '@flotilla/base';
 import {
   type CallContext,
   Encoded,
@@ -24,7 +24,8 @@ import {
   clampInteger,
 } from '@flotilla/wire';
 import { sharedFrame } from '../cache/shared-frames.ts';
-import type { WatchOutput } from '../cache/watcher.ts';
+import { type Version, bytesWithoutManagedFields } from '../cache/version.ts';
+import { type WatchOutput, batchMax } from '../cache/watcher.ts';
 import type { Fence } from '../elections/fence.ts';
 import { type Authorized, type FilteredCall, FilteredRequest } from '../filters/chain.ts';
 import { type Seat, creationsWidth } from '../flow-control/seat.ts';
@@ -53,11 +54,13 @@ export function resourcesHandlers(service: ResourcesService): Handlers<typeof re
     List: unary(service, 'list', list),
     Watch: (message, context) => watch(service, message, context),
     Create: unary(service, 'create', create),
-    CreateMany: ({ requests }, context) =>
-      withTimeout(service, context, (timed) => createMany(service, requests, timed)),
+    CreateMany: many(service, 'create', create),
     Update: unary(service, 'update', update),
+    UpdateMany: many(service, 'update', update),
     Patch: unary(service, 'patch', patch),
+    PatchMany: many(service, 'patch', patch),
     Delete: unary(service, 'delete', remove),
+    DeleteMany: many(service, 'delete', remove),
     Discover: (_, context) => service.calls.unary(context, { verb: 'get', path: '/apis' }, () => discover(service)),
   };
 }
@@ -102,6 +105,18 @@ function unary<Message extends ResourceMessage, Response>(
       const request = new FilteredRequest(timed.call, resourceResolver(service, verb, message));
       return serve(service, request, timed, (call) => handle(service, message, call));
     });
+}
+
+function many<Message extends ResourceMessage>(
+  service: ResourcesService,
+  verb: RequestVerb,
+  handle: Handler<Message, flotilla.v1.IObjectResponse>,
+): (
+  message: { readonly requests: readonly Message[] },
+  context: CallContext,
+) => Promise<flotilla.v1.IWriteManyResponse> {
+  return ({ requests }, context) =>
+    withTimeout(service, context, (timed) => writeMany(service, { verb, handle, messages: requests }, timed));
 }
 
 async function withTimeout<T>(
@@ -178,7 +193,7 @@ async function list(
       resource_version: String(page.revision),
       continue: page.continue,
       remaining_item_count: page.remainingItemCount ?? 0,
-      items: page.versions.map((version) => bytesIn(target.kind, version)),
+      items: page.versions.map((version) => bytesFor(message, target.kind, version)),
     },
   };
 }
@@ -207,12 +222,33 @@ async function* watch(
     audited?.started(200);
     // Send the response headers now, so that the client knows that its watch is established.
     yield { events: [] };
-    for await (const outputs of batches) yield watchResponse(info.target, outputs);
+    const nextPauseMs = pacer(message.coalesce_ms);
+    for await (const outputs of batches) {
+      yield watchResponse(message, info.target, outputs);
+      // After a full batch, more is waiting.
+      const pauseMs = outputs.length < batchMax ? nextPauseMs() : 0;
+      if (pauseMs > 0) await sleep(systemClock, pauseMs, context.signal);
+    }
   } catch (error) {
     throw calls.failStream(request, error, context);
   } finally {
     request.complete(200);
   }
+}
+
+/** The responses that a watch gets without a pause, after it was quiet. */
+const responsesBurst = 20;
+const coalesceMaxMs = 1000;
+
+/** A token bucket. Each call takes a token, and returns the time until the next one. */
+function pacer(coalesceMs: number): () => number {
+  const intervalMs = Math.min(coalesceMs, coalesceMaxMs);
+  let dueMs = -Infinity;
+  return () => {
+    const nowMs = systemClock.monotonicMs();
+    dueMs = Math.max(dueMs, nowMs - responsesBurst * intervalMs) + intervalMs;
+    return dueMs - nowMs;
+  };
 }
 
 /** The fields that all write messages have. */
@@ -222,21 +258,22 @@ interface WriteMessage {
   readonly dry_run?: boolean | null;
   readonly field_manager?: string | null;
   readonly force?: boolean | null;
+  readonly metadata_only?: boolean | null;
 }
 
 function create(service: ResourcesService, message: flotilla.v1.ICreateRequest, call: ResourceCall): ObjectResult {
   return write(service, message, call, { operation: 'create', body: textOf(message.object), contentType: '' });
 }
 
-function update(service: ResourcesService, message: flotilla.v1.UpdateRequest, call: ResourceCall): ObjectResult {
+function update(service: ResourcesService, message: flotilla.v1.IUpdateRequest, call: ResourceCall): ObjectResult {
   return write(service, message, call, { operation: 'update', body: textOf(message.object), contentType: '' });
 }
 
-function patch(service: ResourcesService, message: flotilla.v1.PatchRequest, call: ResourceCall): ObjectResult {
+function patch(service: ResourcesService, message: flotilla.v1.IPatchRequest, call: ResourceCall): ObjectResult {
   return write(service, message, call, {
     operation: 'patch',
     body: textOf(message.patch),
-    contentType: message.content_type,
+    contentType: message.content_type ?? '',
   });
 }
 
@@ -255,12 +292,13 @@ async function write(
     { operation, target, subresource, body, contentType, fieldManager, force },
     writeContext(message, call),
   );
-  return { code: isNew ? 201 : 200, response: objectResponse(answer, call, json) };
+  const brief = message.metadata_only && JSON.stringify({ metadata: { ...answer.metadata, managedFields: undefined } });
+  return { code: isNew ? 201 : 200, response: objectResponse(answer, call, brief ? Buffer.from(brief) : json) };
 }
 
 async function remove(
   { registry }: ResourcesService,
-  message: flotilla.v1.DeleteRequest,
+  message: flotilla.v1.IDeleteRequest,
   call: ResourceCall,
 ): ObjectResult {
   const { target, subresource } = call.info;
@@ -271,16 +309,22 @@ async function remove(
 
 const batchMaxSize = 500;
 
-/** Each creation succeeds or fails by itself. The call fails as a whole only if it gets no seat. @throws RpcError. */
-async function createMany(
+interface Batch<Message> {
+  readonly verb: RequestVerb;
+  readonly handle: Handler<Message, flotilla.v1.IObjectResponse>;
+  readonly messages: readonly Message[];
+}
+
+/** Each write succeeds or fails by itself. The call fails as a whole only if it gets no seat. @throws RpcError. */
+async function writeMany<Message extends ResourceMessage>(
   service: ResourcesService,
-  messages: readonly flotilla.v1.ICreateRequest[],
+  { verb, handle, messages }: Batch<Message>,
   timed: TimedCall,
-): Promise<flotilla.v1.ICreateManyResponse> {
+): Promise<flotilla.v1.IWriteManyResponse> {
   const [head] = messages;
   if (!head) return { outcomes: [] };
-  const requestOf = (message: flotilla.v1.ICreateRequest): FilteredRequest<ResourceInfo> =>
-    new FilteredRequest(timed.call, resourceResolver(service, 'create', message, creationsWidth(messages.length)));
+  const requestOf = (message: Message): FilteredRequest<ResourceInfo> =>
+    new FilteredRequest(timed.call, resourceResolver(service, verb, message, creationsWidth(messages.length)));
   const first = requestOf(head);
   try {
     checkBatch(messages);
@@ -289,22 +333,22 @@ async function createMany(
   } catch (error) {
     throw service.calls.fail(first, error);
   }
-  // The transaction of each creation listens to the signal.
+  // The transaction of each write listens to the signal.
   setMaxListeners(0, timed.signal);
   // All start in the same turn, so their transactions reach the store together and share a record of its log.
   const outcomes = messages.map((message, index) =>
-    serve(service, index === 0 ? first : requestOf(message), timed, (call) => create(service, message, call)).catch(
+    serve(service, index === 0 ? first : requestOf(message), timed, (call) => handle(service, message, call)).catch(
       (error: unknown) => ({ rejection: Buffer.from(JSON.stringify(statusOf(error))) }),
     ),
   );
   return { outcomes: await Promise.all(outcomes) };
 }
 
-/** @throws ApiError BadRequest for creations that cannot share a call. */
-function checkBatch(messages: readonly flotilla.v1.ICreateRequest[]): void {
-  if (messages.length > batchMaxSize) throw badRequest(`one call creates at most ${batchMaxSize} objects`);
+/** @throws ApiError BadRequest for writes that cannot share a call. */
+function checkBatch(messages: readonly ResourceMessage[]): void {
+  if (messages.length > batchMaxSize) throw badRequest(`one call writes at most ${batchMaxSize} objects`);
   const resources = messages.map(({ ref }) => `${ref?.group ?? ''}/${ref?.resource ?? ''}/${ref?.subresource ?? ''}`);
-  if (new Set(resources).size > 1) throw badRequest('the creations of one call must be at the same resource');
+  if (new Set(resources).size > 1) throw badRequest('the writes of one call must be at the same resource');
 }
 
 function discover({ registry, namedGroups }: ResourcesService): flotilla.v1.IDiscoverResponse {
@@ -348,12 +392,21 @@ function objectResponse(
   return { object: json ?? Buffer.from(JSON.stringify(object)) };
 }
 
-/** Each event is encoded as a response of its own: concatenated protobuf responses form one longer response. */
-function watchResponse({ kind }: Target, outputs: readonly WatchOutput[]): Encoded {
-  return new Encoded(Buffer.concat(outputs.map((output) => encodedOutput(kind, output))));
+/** The option that lists and watches share. */
+type ReadMessage = Pick<flotilla.v1.ListRequest, 'omit_managed_fields'>;
+
+/** A converted object keeps its `managedFields`: the option only saves work. */
+function bytesFor(message: ReadMessage, kind: Kind, version: Version): Buffer {
+  const omits = message.omit_managed_fields && version.apiVersion === kind.apiVersion;
+  return omits ? bytesWithoutManagedFields(version) : bytesIn(kind, version);
 }
 
-function encodedOutput(kind: Kind, output: WatchOutput): Buffer {
+/** Each event is encoded as a response of its own: concatenated protobuf responses form one longer response. */
+function watchResponse(message: ReadMessage, { kind }: Target, outputs: readonly WatchOutput[]): Encoded {
+  return new Encoded(Buffer.concat(outputs.map((output) => encodedOutput(message, kind, output))));
+}
+
+function encodedOutput(message: ReadMessage, kind: Kind, output: WatchOutput): Buffer {
   if (output.type === 'BOOKMARK') {
     const object = bookmarkObject(
       { kind, shape: 'object', subresource: '', includeObject: 'None', nowMs: () => 0 },
@@ -363,7 +416,8 @@ function encodedOutput(kind: Kind, output: WatchOutput): Buffer {
     return encodedEvent('BOOKMARK', Buffer.from(JSON.stringify(object)));
   }
   const { type, version } = output;
-  return sharedFrame(version, `${type} ${kind.apiVersion} gRPC`, () => encodedEvent(type, bytesIn(kind, version)));
+  const form = `${type} ${kind.apiVersion} gRPC ${message.omit_managed_fields}`;
+  return sharedFrame(version, form, () => encodedEvent(type, bytesFor(message, kind, version)));
 }
 
 function encodedEvent(type: string, object: Uint8Array): Buffer {

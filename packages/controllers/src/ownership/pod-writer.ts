@@ -28,7 +28,7 @@ import { createOwnWrites } from './own-writes.ts';
 import { slowStart } from './slow-start.ts';
 
 export interface Created {
-  /** The pods that exist now, as the server answered. */
+  /** The pods that exist now. Only their metadata is sure to be as stored. */
   readonly made: readonly Pod[];
   /** The first failure, if there was one. */
   readonly failure: Error | undefined;
@@ -70,12 +70,12 @@ export function createPodWriter(
   { client, caches, recorder, randomness }: ControllerContext,
   texts: PodEventTexts = defaultTexts,
 ): PodWriter {
-  // The creates of a batch, and those of other owners at the same moment, are sent in one call.
-  const resource = client.withBatchedCreates().resource(pods);
+  // The writes of a batch, and those of other owners at the same moment, are sent in one call.
+  const resource = client.withBatchedWrites().resource(pods);
   const written = createOwnWrites();
   /** Uid of the owner → name → the pod whose create may have been lost. */
   const open = new Map<string, Map<string, Pod>>();
-  const deletedUids = new Map<string, ReadonlySet<string>>();
+  const deletedUids = new Map<string, Set<string>>();
 
   const create = async (owner: KubeObject, pod: Pod, signal: AbortSignal): Promise<Pod | undefined> => {
     const uid = uidOf(owner);
@@ -111,7 +111,7 @@ export function createPodWriter(
    */
   const createOrFind = async (owner: KubeObject, pod: Pod, signal: AbortSignal): Promise<Pod | undefined> => {
     try {
-      return await resource.create(pod, { signal });
+      return await resource.create(pod, { signal, metadataOnly: true });
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
       const found = await readLive(resource, pod.metadata, signal);
@@ -130,7 +130,7 @@ export function createPodWriter(
         throw error;
       }
     }
-    deletedUids.set(uidOf(owner), new Set([...(deletedUids.get(uidOf(owner)) ?? []), uid]));
+    deletedUids.set(uidOf(owner), (deletedUids.get(uidOf(owner)) ?? new Set<string>()).add(uid));
     recorder.record(owner, { type: 'Normal', reason: 'SuccessfulDelete', message: texts.deleted(owner, name) });
   };
   const createAll = async (owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Created> => {

@@ -7,6 +7,6 @@ export function defaultBinder(client: ApiClient): Plugin {
   let binding: ApiClient | undefined;
   return {
     name: 'DefaultBinder',
-    bind: (placement, signal) => bindPod((binding ??= client.withBatchedCreates()), placement, { signal }),
+    bind: (placement, signal) => bindPod((binding ??= client.withBatchedWrites()), placement, { signal }),
   };
 }

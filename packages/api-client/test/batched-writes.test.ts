@@ -1,16 +1,16 @@
 import { notFound } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 import t from 'tap';
-import { withBatchedCreates } from '../dist/transport/batched-creates.js';
+import { withBatchedWrites } from '../dist/transport/batched-writes.js';
 
 const ref = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
 
 /** Keeps calls until the test answers them. */
 function held() {
   const calls: { readonly names: readonly unknown[]; readonly answer: () => void; readonly fail: () => void }[] = [];
-  const createMany: Transport['createMany'] = (creations, { signal }) =>
+  const writeMany: Transport['writeMany'] = (writes, { signal }) =>
     new Promise((resolve, reject) => {
-      const names = creations.map(({ object }) => object);
+      const names = writes.map(({ body }) => body);
       signal?.addEventListener('abort', () => reject(new Error('aborted')));
       calls.push({
         names,
@@ -25,10 +25,14 @@ function held() {
           ),
       });
     });
-  const transport = withBatchedCreates({ createMany } as unknown as Transport);
+  const alone: Transport['create'] = async (at, body, options) => {
+    const [outcome] = await writeMany([{ verb: 'create', ref: at, body, options }], options);
+    return outcome?.status === 'fulfilled' && outcome.value;
+  };
+  const transport = withBatchedWrites({ writeMany, create: alone } as unknown as Transport);
   const create = (name: string, signal?: AbortSignal, at = ref): Promise<unknown> =>
     transport.create(at, name, { signal });
-  return { calls, create };
+  return { calls, create, transport };
 }
 
 /** All that was asked for in this turn has been sent. */
@@ -94,4 +98,12 @@ t.test('a call that is lost fails its own creations, and the next ones go on', a
   await turn();
   calls[1]?.answer();
   t.equal(await next, 'made c');
+});
+
+t.test('updates share a call too, and do not wait behind creations', async (t) => {
+  const { calls, create, transport } = held();
+  for (let i = 0; i < 300; i++) void create(`pod-${i}`);
+  for (const name of ['a', 'b']) void transport.update(ref, name, {});
+  await turn();
+  t.strictSame(calls[2]?.names, ['a', 'b']);
 });
