@@ -3,7 +3,7 @@
  * each election leads. A scheduler without an election always leads, and its writes carry no fence.
  */
 import { setMaxListeners } from 'node:events';
-import { type Pod, namespaces, pods } from '@flotilla/api';
+import { type KubeObject, type Pod, namespaces, pods } from '@flotilla/api';
 import {
   type ApiClient,
   type InformerFactory,
@@ -11,6 +11,8 @@ import {
   createEventRecorder,
   createInformerFactory,
   createLeaderElector,
+  sharingParts,
+  withoutManagedFields,
 } from '@flotilla/api-client';
 import {
   type Clock,
@@ -52,6 +54,9 @@ export interface RunningScheduler extends Running {
   pods(): readonly Pod[];
 }
 
+/** The events of a busy watch arrive together: a message costs more than the events in it. */
+const readHints = { omitManagedFields: true, coalesceMs: 25 };
+
 /** @throws OperatingError `INVALID_OPTIONS` or `INVALID_PROFILE` for an invalid configuration */
 export async function startScheduler(options: StartSchedulerOptions): Promise<RunningScheduler> {
   const {
@@ -66,9 +71,13 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
   const plans = await Promise.all(
     configuration.profiles.map((profile) => planProfile(profile, configuration.directory)),
   );
-  const informers = createInformerFactory(client, { clock, randomness, logger });
-  const podCache = informers.informer(pods, { transform: leanPod });
-  for (const kind of schedulingKinds) informers.informer(kind);
+  const informers = createInformerFactory(client, { clock, randomness, logger, hints: readHints });
+  const sharePods = sharingParts<Pod>();
+  const podCache = informers.informer(pods, { transform: (pod) => sharePods(leanPod(pod)) });
+  for (const kind of schedulingKinds) {
+    const share = sharingParts();
+    informers.informer(kind, { transform: (object: KubeObject) => share(withoutManagedFields(object)) });
+  }
   const dependencies = { plans, configuration, metrics: options.metrics, informers, clock, randomness, logger };
   // Some faults of a profile show only in its plugins. A standby must not find them at the moment when it is needed.
   for (const plan of plans) composeProfile(plan, pluginContext(client, dependencies));
@@ -118,7 +127,8 @@ interface Dependencies {
 }
 
 function pluginContext(client: ApiClient, { informers, clock, randomness, logger }: Dependencies): PluginContext {
-  const recorder = createEventRecorder({ client, component: 'default-scheduler', clock, randomness, logger });
+  const component = 'default-scheduler';
+  const recorder = createEventRecorder({ client, component, combinesSimilar: false, clock, randomness, logger });
   return {
     client,
     cache: (type) => informers.informer(type),

@@ -12,7 +12,7 @@
  * as many nodes as it takes to find a best one.
  */
 import type { KubeObject, Pod, StringMap } from '@flotilla/api';
-import type { ApiClient, EventRecorder, ReadonlyIndexer, ResourceType } from '@flotilla/api-client';
+import type { ApiClient, EventRecorder, Indexer, ReadonlyIndexer, ResourceType } from '@flotilla/api-client';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { EventsOfInterest } from './cluster-event.ts';
@@ -132,7 +132,7 @@ export interface PluginContext {
   /** The client's writes carry the leader's fence. */
   readonly client: ApiClient;
   /** The cache of a kind that the scheduler watches. */
-  cache<T extends KubeObject>(type: ResourceType<T>): ReadonlyIndexer<T>;
+  cache<T extends KubeObject>(type: ResourceType<T>): ReadonlyIndexer<T> & Pick<Indexer<T>, 'addIndexers'>;
   readonly namespaces: Namespaces;
   readonly recorder: EventRecorder;
   readonly clock: Clock;

@@ -2,6 +2,8 @@
 import {
   type LabelRequirements,
   type Pod,
+  type Service,
+  type StringMap,
   controllerOf,
   matchesLabels,
   replicaSets,
@@ -11,8 +13,17 @@ import {
   services,
   statefulSets,
 } from '@flotilla/api';
-import { nameKey, namespaceIndex } from '@flotilla/api-client';
+import { nameKey } from '@flotilla/api-client';
 import type { PluginContext } from '../../framework/plugin.ts';
+
+function pairsOf(namespace: string | undefined, labels: StringMap = {}): readonly string[] {
+  return Object.entries(labels).map(([key, value]) => `${namespace} ${key}=${value}`);
+}
+
+/** Services by one label of their selector: every pod that a service selects has that label. */
+const serviceIndexers = {
+  selector: ({ metadata, spec }: Service) => pairsOf(metadata.namespace, spec?.selector).slice(-1),
+};
 
 /** Requirements that select the pod's group; undefined when no service and no owner selects the pod. */
 export function groupSelectorOf({ cache }: Pick<PluginContext, 'cache'>) {
@@ -38,11 +49,13 @@ export function groupSelectorOf({ cache }: Pick<PluginContext, 'cache'>) {
     }
   };
   return (pod: Pod): LabelRequirements | undefined => {
-    const { namespace = '', labels } = pod.metadata;
+    const { namespace, labels } = pod.metadata;
     const requirements: LabelRequirements[] = [];
-    for (const { spec } of cache(services).byIndex(namespaceIndex, namespace)) {
-      const selector = requirementsOfMap(spec?.selector);
-      if (selector.length > 0 && matchesLabels(selector, labels)) requirements.push(selector);
+    const known = cache(services);
+    known.addIndexers(serviceIndexers);
+    for (const { spec } of pairsOf(namespace, labels).flatMap((pair) => known.byIndex('selector', pair))) {
+      const selector = requirementsOfMap(spec.selector);
+      if (matchesLabels(selector, labels)) requirements.push(selector);
     }
     const own = ownSelector(pod);
     if (own) requirements.push(own);
