@@ -4,19 +4,17 @@
  */
 import { setMaxListeners } from 'node:events';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import type { KubeObject } from '@flotilla/api';
 import {
   type ApiClient,
   type LeaderTerm,
   type ObjectName,
-  type ResourceType,
   createEventRecorder,
   createWorkQueue,
   runWorkers,
 } from '@flotilla/api-client';
 import type { Clock } from '@flotilla/base';
 import type { Caches } from './caches/caches.ts';
-import type { Concerns, ControllerContext, ControllerDefinition } from './framework/controller.ts';
+import type { Change, ControllerContext, ControllerDefinition } from './framework/controller.ts';
 import type { HealthBoard } from './health/board.ts';
 
 /** Opens a client that acts as the ServiceAccount. `issuer` is the term's own client, whose fence the new one must carry. */
@@ -90,7 +88,7 @@ async function runController(
   context: LastingContext,
   term: LeaderTerm,
 ): Promise<void> {
-  const { name, serviceAccount, workers, register } = definition;
+  const { name, serviceAccount, workers, batchesWrites, register } = definition;
   const { caches, clock, randomness, metrics } = context;
   const logger = context.logger.child({ controller: name });
   const observer = metrics.queues.observer(name);
@@ -98,28 +96,32 @@ async function runController(
   const manager = term.client;
   const account = serviceAccount === undefined ? undefined : { namespace: 'kube-system', name: serviceAccount };
   const own = account && context.clientAs?.(account, manager);
-  const client = own ?? manager;
+  const client = batchesWrites ? (own ?? manager).withBatchedWrites() : (own ?? manager);
   // Some roles do not allow events.
   const recorder = createEventRecorder({ client: manager, component: name, clock, randomness, logger });
   const undos: (() => void)[] = [];
-  const enqueue = (keys: Iterable<string>): void => {
-    for (const key of keys) queue.add(key);
-  };
   // A pod that came and went while its watch was lost concerns its owner, but no event says so. So everything is looked at again.
   const replays: (() => void)[] = [];
   const relisted = (): void => replays.forEach((replay) => replay());
-  const enqueueOn = <T extends KubeObject>(type: ResourceType<T>, concerns: Concerns<T>): void => {
+  const enqueueOn: ControllerContext['enqueueOn'] = (type, concerns, { matters, isNewWork, delayMsOf } = {}) => {
+    const enqueue = (object: Parameters<typeof concerns>[0], change: Change): void => {
+      for (const key of concerns(object, change)) {
+        if (isNewWork?.(object)) queue.addToBacklog(key);
+        else queue.addAfter(key, delayMsOf?.(key) ?? 0);
+      }
+    };
     replays.push(() => {
-      for (const object of caches.of(type).list()) enqueue(concerns(object, 'updated'));
+      for (const object of caches.of(type).list()) enqueue(object, 'updated');
     });
     undos.push(
       caches.of(type).onChange({
-        added: (object) => enqueue(concerns(object, 'added')),
+        added: (object) => enqueue(object, 'added'),
         updated(old, object) {
-          enqueue(concerns(old, 'outdated'));
-          enqueue(concerns(object, 'updated'));
+          if (matters?.(old, object) === false) return;
+          enqueue(old, 'outdated');
+          enqueue(object, 'updated');
         },
-        deleted: (object) => enqueue(concerns(object, 'deleted')),
+        deleted: (object) => enqueue(object, 'deleted'),
         relisted,
       }),
     );

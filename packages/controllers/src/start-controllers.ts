@@ -1,5 +1,5 @@
-/** The component: campaigns, and runs all controllers while it leads. A standby keeps its caches warm. */
-import { type ApiClient, createLeaderElector } from '@flotilla/api-client';
+/** The component: campaigns, and runs all controllers while it leads. */
+import { type ApiClient, type LeaderTerm, createLeaderElector } from '@flotilla/api-client';
 import {
   type Clock,
   type Logger,
@@ -13,8 +13,7 @@ import {
 } from '@flotilla/base';
 import { type CheckResult, Metrics } from '@flotilla/base/metrics';
 import { chosenControllers, unknownControllers } from './all-controllers.ts';
-import { createCaches, wordOf } from './caches/caches.ts';
-import { createEveryResource } from './caches/every-resource.ts';
+import { startStandbyCaches } from './caches/standby.ts';
 import { type ControllerHealth, createHealthBoard } from './health/board.ts';
 import { healthMetrics, readinessOf } from './health/reports.ts';
 import { defaults } from './options.ts';
@@ -38,6 +37,8 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
     /** The election's name, and that of its Lease in kube-system. Default: `kube-controller-manager`. */
     readonly name?: string;
   };
+  /** A standby keeps its caches up to date while the cluster has at most this many pods. Default: 10,000. */
+  readonly warmPodsMax?: number;
   /** Takes the controllers' metrics. */
   readonly metrics?: Metrics | undefined;
   readonly logger?: Logger;
@@ -78,22 +79,12 @@ export async function startControllers(options: ControllersOptions): Promise<Run
   const controllers = chosenControllers(names);
   if (controllers.length === 0)
     throw new OperatingError('INVALID_OPTIONS', 'no controller is enabled: name one, or "*" for all');
-  const types = new Map(controllers.flatMap(({ reads }) => reads).map((type) => [wordOf(type), type]));
-  const cacheOptions = { clock, randomness, logger };
-  const caches = createCaches(client, types.values(), cacheOptions);
-  const shared = { caches, has: (word: string) => types.has(word) };
-  const everyResource = createEveryResource(client, { ...cacheOptions, shared });
+  const { warmPodsMax = 10_000 } = options;
   const health = createHealthBoard(clock);
   metrics.collect(() => healthMetrics(health.all()));
-  const context = {
-    ...cacheOptions,
-    caches,
-    everyResource,
-    settings,
-    health,
-    clientAs,
-    metrics: controllerMetrics(metrics),
-  };
+  const context = { clock, randomness, logger, settings, health, clientAs, metrics: controllerMetrics(metrics) };
+  const lead = (term: LeaderTerm): Promise<void> =>
+    caching.during((caches) => runTerm(controllers, { ...context, ...caches }, term));
   const elector = createLeaderElector({
     client,
     name,
@@ -102,16 +93,13 @@ export async function startControllers(options: ControllersOptions): Promise<Run
     clock,
     randomness,
     logger,
-    onStartedLeading: (term) => runTerm(controllers, context, term),
+    onStartedLeading: lead,
   });
-  const caching = createTaskGroup();
-  caches.start(caching);
-  if (controllers.some(({ readsEverything }) => readsEverything)) everyResource.start(caching);
-  group.run('the caches', () => caching.stopped);
+  const caching = startStandbyCaches(client, { controllers, warmPodsMax, group, clock, randomness, logger });
   group.run('the controllers', async (signal) => {
     try {
       if (isEnabled) await elector.run(signal);
-      else await runTerm(controllers, context, { client, fence: undefined, electedRevision: 0, signal });
+      else await lead({ client, fence: undefined, electedRevision: 0, signal });
     } finally {
       // The standby waits for the end of the term, so the term ends before dozens of watches are cancelled.
       await caching.close();

@@ -62,3 +62,32 @@ t.test('the calls of a new leader do not wait until all its controllers have sta
   }
   t.ok(started.size > 10, `${started.size} turns`);
 });
+
+t.test('the standby of a large cluster watches nothing, and makes no pod twice when it takes over', async (t) => {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.close());
+  const leader = await cluster.startControllers({ warmPodsMax: 1 });
+  await cluster.clock.advance(100);
+  const { transport } = cluster.server.client();
+  const signals: (AbortSignal | undefined)[] = [];
+  const watch: Transport['watch'] = (ref, options) => {
+    signals.push(options.signal);
+    return transport.watch(ref, options);
+  };
+  const client = clientOver({ ...transport, watch }, { fieldManager: 'test', fence: undefined });
+  const watches = (): number => signals.filter((signal) => signal?.aborted === false).length;
+  const standby = await cluster.startControllers({ client, warmPodsMax: 1 });
+  await cluster.clock.advance(100);
+  t.ok(watches() > 0, 'warm while the cluster is small');
+  await cluster.client.resource(deployments).create(webDeployment());
+  await cluster.run(1000);
+  t.equal(watches(), 0);
+  const before = await cluster.pods();
+  await leader.close();
+  await cluster.run(1000);
+  t.same([standby.isLeader, await cluster.pods()], [true, before]);
+  const patch = { type: 'application/merge-patch+json', body: { spec: { replicas: 4 } } } as const;
+  await cluster.client.resource(deployments).patch({ namespace: 'default', name: 'web' }, patch);
+  await cluster.run(1000);
+  t.equal((await cluster.pods()).length, 4);
+});

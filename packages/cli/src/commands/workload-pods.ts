@@ -59,7 +59,8 @@ export async function workloadPods(object: KubeObject, { nodes, objects }: Clust
   const prefix = `${owner}-${hash.slice(0, 5)}`;
   if (object.kind === 'DaemonSet') {
     const set = { ...object, spec: { ...spec, template } } as DaemonSet;
-    const served = nodes.filter((node) => eligibilityOf(set, node).shouldRun);
+    const eligibilityOn = eligibilityOf(set);
+    const served = nodes.filter((node) => eligibilityOn(node).shouldRun);
     const podOn = ({ metadata: { name } }: Node): Pod =>
       daemonPod(set, { name: `${prefix}-${name}`, node: name, hash });
     return { pods: served.map((node) => coming(podOn(node))), further: undefined };

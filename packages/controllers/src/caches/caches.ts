@@ -1,8 +1,7 @@
 /**
- * The caches that all controllers share: one list and one watch for each resource. They run as long as the process, so
- * the caches are already filled when a standby becomes the leader.
+ * The caches that all controllers share: one list and one watch for each resource. `standby.ts` decides when they run.
  */
-import type { KubeObject } from '@flotilla/api';
+import { type ContainerStatus, type KubeObject, type Pod, leases, pods } from '@flotilla/api';
 import {
   type ApiClient,
   type ChangeHandlers,
@@ -11,6 +10,7 @@ import {
   type ResourceType,
   createInformerFactory,
   namespaceIndex,
+  sharingParts,
   withoutManagedFields,
 } from '@flotilla/api-client';
 import { type TaskGroup, assert } from '@flotilla/base';
@@ -22,16 +22,20 @@ export interface Index<T extends KubeObject> {
   readonly valuesOf: (object: T) => readonly string[];
 }
 
-/** The cached objects of one resource. They are shared and never changed, and have no `managedFields`. */
+/** The cached objects of one resource. They are shared and never changed, and have no `managedFields`. See also `leanPod`. */
 export interface Cache<T extends KubeObject> {
   /** The store revision that the cache has reached. */
   readonly revision: number;
   readonly hasSynced: boolean;
+  readonly size: number;
   /** @param key `namespace/name`, or `name` for cluster-scoped resources */
   get(key: string): T | undefined;
   list(): readonly T[];
   inNamespace(namespace: string | undefined): readonly T[];
   find(index: Index<T>, value: string): readonly T[];
+  count(index: Index<T>, value: string): number;
+  /** The values under which the index has objects. */
+  valuesIn(index: Index<T>): readonly string[];
   onChange(handlers: ChangeHandlers<T>): () => void;
 }
 
@@ -44,11 +48,44 @@ export interface Caches {
 
 export type CacheOptions = Omit<InformerOptions<KubeObject>, 'indexers' | 'transform'>;
 
-/** @param types the resources that controllers read. To ask for the cache of any other resource is a bug. */
-export function createCaches(client: ApiClient, types: Iterable<ResourceType>, options: CacheOptions): Caches {
-  const factory = createInformerFactory(client, options);
-  const own = { transform: withoutManagedFields };
-  const caches = new Map([...types].map((type) => [wordOf(type), cacheOver(factory.informer(type, own))]));
+/** How long the events of a busy watch may wait. A message costs more than the events in it. */
+const coalesceMs = 25;
+/** Thousands of nodes renew their Leases all the time, and only a silence of many seconds means anything. */
+const leasesCoalesceMs = 500;
+
+export const readHints = { omitManagedFields: true, coalesceMs };
+
+/**
+ * @param types the resources that controllers read. To ask for the cache of any other resource is a bug.
+ * @param onPods told how many pods there are at least, also while they are being listed.
+ */
+export function createCaches(
+  client: ApiClient,
+  types: Iterable<ResourceType>,
+  { onPods, ...options }: CacheOptions & { readonly onPods: (count: number) => void },
+): Caches {
+  const factory = createInformerFactory(client, { ...options, hints: readHints });
+  const informerOf = (type: ResourceType): Informer<KubeObject> => {
+    const share = sharingParts();
+    switch (wordOf(type)) {
+      case wordOf(leases): {
+        const hints = { ...readHints, coalesceMs: leasesCoalesceMs };
+        return factory.informer(type, { transform: withoutManagedFields, hints });
+      }
+      case wordOf(pods): {
+        let listed = 0;
+        const transform = (pod: KubeObject): KubeObject => {
+          onPods(informer.hasSynced() ? informer.size : ++listed);
+          return share(leanPod(withoutManagedFields(pod as Pod)));
+        };
+        const informer = factory.informer(type, { transform });
+        return informer;
+      }
+      default:
+        return factory.informer(type, { transform: (object) => share(withoutManagedFields(object)) });
+    }
+  };
+  const caches = new Map([...types].map((type) => [wordOf(type), cacheOver(informerOf(type))]));
 
   return {
     of<T extends KubeObject>(type: ResourceType<T>) {
@@ -62,6 +99,17 @@ export function createCaches(client: ApiClient, types: Iterable<ResourceType>, o
   };
 }
 
+/**
+ * Drops the parts of a pod's status that differ from pod to pod and that no controller reads. So the status of a cached
+ * pod must be patched, never updated. An update of the pod itself ignores the status.
+ */
+function leanPod(pod: Pod): Pod {
+  if (pod.status?.containerStatuses === undefined) return pod;
+  const { hostIP: _, hostIPs: _all, ...status } = pod.status;
+  const lean = ({ containerID: _id, volumeMounts: _mounts, ...rest }: ContainerStatus): ContainerStatus => rest;
+  return { ...pod, status: Object.assign(status, { containerStatuses: pod.status.containerStatuses.map(lean) }) };
+}
+
 /** A unique name for a resource, such as `deployments.apps`. */
 export function wordOf({ group, plural }: Pick<ResourceType, 'group' | 'plural'>): string {
   return group === '' ? plural : `${plural}.${group}`;
@@ -69,6 +117,11 @@ export function wordOf({ group, plural }: Pick<ResourceType, 'group' | 'plural'>
 
 export function cacheOver<T extends KubeObject>(informer: Informer<T>): Cache<T> {
   const known = new Set<string>();
+  const nameOf = ({ name, valuesOf }: Index<T>): string => {
+    if (!known.has(name)) informer.addIndexers({ [name]: valuesOf });
+    known.add(name);
+    return name;
+  };
   return {
     get revision() {
       return informer.revision;
@@ -76,14 +129,15 @@ export function cacheOver<T extends KubeObject>(informer: Informer<T>): Cache<T>
     get hasSynced() {
       return informer.hasSynced();
     },
+    get size() {
+      return informer.size;
+    },
     get: (key) => informer.get(key),
     list: () => informer.list(),
     inNamespace: (namespace = '') => informer.byIndex(namespaceIndex, namespace),
-    find({ name, valuesOf }, value) {
-      if (!known.has(name)) informer.addIndexers({ [name]: valuesOf });
-      known.add(name);
-      return informer.byIndex(name, value);
-    },
+    find: (index, value) => informer.byIndex(nameOf(index), value),
+    count: (index, value) => informer.countByIndex(nameOf(index), value),
+    valuesIn: (index) => informer.indexValues(nameOf(index)),
     onChange: (handlers) => informer.onChange(handlers),
   };
 }

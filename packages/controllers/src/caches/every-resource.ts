@@ -16,7 +16,7 @@ import {
   withoutManagedFields,
 } from '@flotilla/api-client';
 import { type Clock, type TaskGroup, createTaskGroup, messageOf, sleep, unlessAborted } from '@flotilla/base';
-import { type Cache, type CacheOptions, type Caches, cacheOver, wordOf } from './caches.ts';
+import { type Cache, type CacheOptions, type Caches, cacheOver, readHints, wordOf } from './caches.ts';
 
 /** A resource together with its cache. */
 export interface CachedResource {
@@ -40,7 +40,9 @@ export function resourceOfKind(
   { apiVersion = '', kind }: { readonly apiVersion?: string | undefined; readonly kind: string },
 ): CachedResource | undefined {
   const { group } = parseApiVersion(apiVersion);
-  return [...all.values()].find(({ type }) => type.kind === kind && type.group === group);
+  for (const resource of all.values())
+    if (resource.type.kind === kind && resource.type.group === group) return resource;
+  return undefined;
 }
 
 const refreshMs = 30_000;
@@ -89,7 +91,8 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     wake();
   };
   const own = (type: ServedResource): Cache<KubeObject> => {
-    const informer = createInformer<KubeObject>(client, type, { ...options, transform: withoutManagedFields });
+    const lean = { transform: withoutManagedFields, hints: readHints };
+    const informer = createInformer<KubeObject>(client, type, { ...options, ...lean });
     const group = createTaskGroup();
     informer.start(group);
     ends.set(wordOf(type), () => group.close());

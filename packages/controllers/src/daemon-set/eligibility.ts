@@ -65,15 +65,18 @@ export interface Eligibility {
   readonly mayStay: boolean;
 }
 
-export function eligibilityOf(set: DaemonSet, node: Node): Eligibility {
+export function eligibilityOf(set: DaemonSet): (node: Node) => Eligibility {
   const { spec } = set.spec.template;
-  const isNamed = (spec.nodeName ?? '') === '' || spec.nodeName === node.metadata.name;
-  if (!isNamed || requiredNodeMatcher(spec)?.(node) === false) return { shouldRun: false, mayStay: false };
+  const matches = requiredNodeMatcher(spec);
   const tolerations = tolerationsOf(set);
-  const repelling = (node.spec.taints ?? []).filter((taint) => !tolerates(tolerations, taint));
-  return {
-    shouldRun: !repelling.some(({ effect }) => effect === 'NoExecute' || effect === 'NoSchedule'),
-    mayStay: !repelling.some(({ effect }) => effect === 'NoExecute'),
+  return (node) => {
+    const isNamed = (spec.nodeName ?? '') === '' || spec.nodeName === node.metadata.name;
+    if (!isNamed || matches?.(node) === false) return { shouldRun: false, mayStay: false };
+    const repelling = (node.spec.taints ?? []).filter((taint) => !tolerates(tolerations, taint));
+    return {
+      shouldRun: !repelling.some(({ effect }) => effect === 'NoExecute' || effect === 'NoSchedule'),
+      mayStay: !repelling.some(({ effect }) => effect === 'NoExecute'),
+    };
   };
 }
 

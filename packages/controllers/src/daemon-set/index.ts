@@ -19,7 +19,7 @@ import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
-import { availableInMs, isReady } from '../pod/state.ts';
+import { availableInMs, gatheringMs, isReady, olderFirst } from '../pod/state.ts';
 import {
   type RevisionHistory,
   revisionHistory,
@@ -44,16 +44,14 @@ export const daemonSetController: ControllerDefinition = {
     const writer = createPodWriter(context);
     const pause = createRestartPause(clock);
     enqueueOn(daemonSets, (set) => [keyOf(set)]);
-    enqueueOn(pods, ownersOf(caches, ownerKind));
-    const seen = new Map<string, readonly unknown[]>();
-    enqueueOn(nodes, ({ metadata, spec }, change) => {
+    const delayMsOf = (key: string): number =>
+      gatheringMs(caches.of(daemonSets).get(key)?.status?.desiredNumberScheduled ?? 0);
+    enqueueOn(pods, ownersOf(caches, ownerKind), { delayMsOf });
+    enqueueOn(nodes, () => caches.of(daemonSets).list().map(keyOf), {
       // Ignore heartbeats: only changes that affect a node's eligibility matter.
-      if (change === 'outdated') return [];
-      const facts = change === 'deleted' ? [] : [metadata.uid, metadata.labels, spec.taints];
-      if (deepEqual(seen.get(metadata.name), facts)) return [];
-      if (change === 'deleted') seen.delete(metadata.name);
-      else seen.set(metadata.name, facts);
-      return caches.of(daemonSets).list().map(keyOf);
+      matters: (old, { metadata, spec }) =>
+        !deepEqual(old.metadata.labels, metadata.labels) || !deepEqual(old.spec.taints, spec.taints),
+      delayMsOf,
     });
 
     return async (key, signal) => {
@@ -110,11 +108,12 @@ function placesOf({ context, writer, set, owned }: State): readonly NodePods[] {
   const byNode = new Map<string, Pod[]>();
   const alive = new Set(writer.alive(set, owned));
   const vacating = new Set(owned.filter((pod) => !alive.has(pod) && !isFinished(pod)).map(targetNodeOf));
-  const byAge = [...alive].sort((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1));
+  const byAge = [...alive].sort(olderFirst);
   for (const pod of byAge) {
     const node = targetNodeOf(pod) ?? '';
     byNode.set(node, [...(byNode.get(node) ?? []), pod]);
   }
+  const eligibilityOn = eligibilityOf(set);
   const known = context.caches
     .of(nodes)
     .list()
@@ -122,7 +121,7 @@ function placesOf({ context, writer, set, owned }: State): readonly NodePods[] {
       const { name } = node.metadata;
       const place = {
         node: name,
-        eligibility: eligibilityOf(set, node),
+        eligibility: eligibilityOn(node),
         pods: byNode.get(name) ?? [],
         isVacating: vacating.has(name),
       };
@@ -137,10 +136,6 @@ function placesOf({ context, writer, set, owned }: State): readonly NodePods[] {
     pods: all.filter(({ spec }) => (spec.nodeName ?? '') === ''),
   }));
   return [...known, ...waiting.filter((place) => place.pods.length > 0)];
-}
-
-function ageOf({ metadata }: Pod): string {
-  return `${metadata.creationTimestamp} ${metadata.name}`;
 }
 
 function boundsOf({ spec }: DaemonSet, total: number): { readonly maxSurge: number; readonly maxUnavailable: number } {
@@ -167,7 +162,7 @@ async function writeStatus(
   const wanted = places.filter(({ eligibility }) => eligibility.shouldRun);
   // Only the oldest pod of a node counts, even while it terminates. Else `kubectl rollout status` would end before a surge does.
   const present = owned.filter((pod) => !(isTerminating(pod) && isFinished(pod)));
-  const newestFirst = present.sort((a, b) => (ageOf(a) < ageOf(b) ? 1 : -1));
+  const newestFirst = present.sort((a, b) => olderFirst(b, a));
   const oldest = new Map(newestFirst.map((pod) => [targetNodeOf(pod), pod]));
   const scheduled = wanted.flatMap(({ node }) => oldest.get(node) ?? []);
   const ready = scheduled.filter(isReady);

@@ -4,7 +4,7 @@ import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { controllerAmong, dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
-import { createStatusWriter } from '../ownership/status-writer.ts';
+import { createStatusWriter, isUnobserved } from '../ownership/status-writer.ts';
 import { revisionOf } from './annotations.ts';
 import { replicasOf } from './bounds.ts';
 import { ensureNewest } from './newest-replica-set.ts';
@@ -25,13 +25,14 @@ export const deploymentController: ControllerDefinition = {
   serviceAccount: 'deployment-controller',
   // A worker mostly waits for the server. With few workers, a busy server makes this controller the limit of all rollouts.
   workers: 32,
+  batchesWrites: true,
   reads: [deployments, replicaSets, pods],
   register(context) {
     const { caches, clock, enqueueOn } = context;
     const written = createOwnWrites();
     const statuses = createStatusWriter(context, deployments);
     const concernedBy = ownersOf(caches, ownerKind);
-    enqueueOn(deployments, (deployment) => [keyOf(deployment)]);
+    enqueueOn(deployments, (deployment) => [keyOf(deployment)], { isNewWork: isUnobserved });
     enqueueOn(replicaSets, concernedBy);
     // Recreate waits for the last old pod to end.
     enqueueOn(pods, (pod, change) => {

@@ -22,8 +22,9 @@ import {
 import { isNotFound, isUnreachable, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { CachedResource } from '../caches/every-resource.ts';
+import type { Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { selectedPods } from '../pod/indexes.ts';
+import { labelValues, requiredLabels, selectedPods } from '../pod/indexes.ts';
 import { isReady } from '../pod/state.ts';
 import { expectedPods } from './expected-pods.ts';
 
@@ -33,6 +34,15 @@ const noStatus: PodDisruptionBudgetStatus = {
   currentHealthy: 0,
   desiredHealthy: 0,
   expectedPods: 0,
+};
+
+const anyLabelIn = (namespace = ''): string => namespace;
+/** Budgets by one label that all their pods have, if there is one. */
+const bySelector: Index<PodDisruptionBudget> = {
+  name: 'selector',
+  valuesOf: ({ metadata: { namespace }, spec }) => [
+    requiredLabels(namespace, requirementsOf(spec.selector)).at(-1) ?? anyLabelIn(namespace),
+  ],
 };
 
 export const disruptionController: ControllerDefinition = {
@@ -46,11 +56,14 @@ export const disruptionController: ControllerDefinition = {
     const budgetsBeside = ({ metadata }: KubeObject): readonly PodDisruptionBudget[] =>
       caches.of(podDisruptionBudgets).inNamespace(metadata.namespace);
     enqueueOn(podDisruptionBudgets, (budget) => [keyOf(budget)]);
-    enqueueOn(pods, (pod) =>
-      budgetsBeside(pod)
-        .filter(({ spec }) => matchesLabels(requirementsOf(spec.selector), pod.metadata.labels))
-        .map(keyOf),
-    );
+    enqueueOn(pods, ({ metadata: { namespace, labels } }) => {
+      const budgets = caches.of(podDisruptionBudgets);
+      if (budgets.size === 0) return [];
+      return [anyLabelIn(namespace), ...labelValues(namespace, labels)]
+        .flatMap((label) => budgets.find(bySelector, label))
+        .filter(({ spec }) => matchesLabels(requirementsOf(spec.selector), labels))
+        .map(keyOf);
+    });
     // A budget's percentage depends on the size of the pods' owner, which can change without any pod changing. So watch
     // everything that has a size.
     const followSizes = ({ cache }: CachedResource): void => {

@@ -14,12 +14,13 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Caches, Index } from '../caches/caches.ts';
-import type { Concerns, ControllerDefinition } from '../framework/controller.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { labelValues, selectedPods } from '../pod/indexes.ts';
+import { gatheringMs, olderFirst } from '../pod/state.ts';
 import { type AddressFamily, endpointGroups, selectsPods } from './endpoints.ts';
 import { headlessLabel, managedByLabel, managedByThisController, serviceNameLabel, sliceName } from './metadata.ts';
-import { type PlacedSlice, placeAll } from './placement.ts';
+import { type PlacedSlice, maxEndpointsPerSlice, placeAll } from './placement.ts';
 import { withTriggerTime } from './trigger-time.ts';
 
 /** After a write, the key is reconciled again after this time, even if no event arrives. */
@@ -35,7 +36,8 @@ const bySelector: Index<Service> = {
 export const endpointSliceController: ControllerDefinition = {
   name: 'endpointslice-controller',
   serviceAccount: 'endpointslice-controller',
-  workers: 5,
+  workers: 16,
+  batchesWrites: true,
   reads: [services, pods, nodes, endpointSlices],
   register({ caches, client, enqueueOn }) {
     const resource = client.resource(endpointSlices);
@@ -50,9 +52,10 @@ export const endpointSliceController: ControllerDefinition = {
       }
     };
     const write = async (slice: EndpointSlice, signal: AbortSignal): Promise<EndpointSlice> => {
-      if (slice.metadata.resourceVersion !== undefined) return await resource.update(slice, { signal });
+      if (slice.metadata.resourceVersion !== undefined)
+        return await resource.update(slice, { signal, metadataOnly: true });
       try {
-        return await resource.create(slice, { signal });
+        return await resource.create(slice, { signal, metadataOnly: true });
       } catch (error) {
         if (!isAlreadyExists(error)) throw error;
         const { name, namespace } = slice.metadata;
@@ -61,7 +64,7 @@ export const endpointSliceController: ControllerDefinition = {
     };
 
     enqueueOn(services, (service) => [keyOf(service)]);
-    enqueueOn(pods, servicesOf(caches));
+    enqueueServicesOfPods({ caches, enqueueOn });
     enqueueOn(endpointSlices, serviceOf);
     return async (key, signal) => {
       const cache = caches.of(endpointSlices);
@@ -93,7 +96,7 @@ function isOurs({ metadata }: EndpointSlice): boolean {
 /** The slices as they should be: existing ones changed, new ones without a version. */
 function wantedSlices(caches: Caches, service: Service, slices: readonly EndpointSlice[]): readonly EndpointSlice[] {
   const selector = requirementsOfMap(service.spec.selector);
-  const selected = selectedPods(caches, service.metadata.namespace, selector).sort(byAge);
+  const selected = selectedPods(caches, service.metadata.namespace, selector).sort(olderFirst);
   const families = (service.spec.ipFamilies ?? ['IPv4']) as readonly AddressFamily[];
   const taken = new Set(slices.map(({ metadata }) => metadata.name));
   return families.flatMap((family) => {
@@ -101,11 +104,6 @@ function wantedSlices(caches: Caches, service: Service, slices: readonly Endpoin
     const ofFamily = slices.filter(({ addressType }) => addressType === family);
     return placeAll([...groups.values()], ofFamily).map((one) => sliceOf(service, family, one, taken));
   });
-}
-
-function byAge(a: Pod, b: Pod): number {
-  const age = ({ metadata }: Pod): string => `${metadata.creationTimestamp} ${metadata.name}`;
-  return age(a) < age(b) ? -1 : 1;
 }
 
 function sliceOf(service: Service, family: AddressFamily, placed: PlacedSlice, taken: Set<string>): EndpointSlice {
@@ -142,11 +140,16 @@ function serviceOf({ metadata }: EndpointSlice): string[] {
   return service === undefined ? [] : [`${metadata.namespace}/${service}`];
 }
 
-/** The services that select the pod. */
-export function servicesOf(caches: Caches): Concerns<Pod> {
-  return ({ metadata }) =>
-    labelValues(metadata.namespace, metadata.labels)
-      .flatMap((label) => caches.of(services).find(bySelector, label))
-      .filter(({ spec }) => matchesLabels(requirementsOfMap(spec.selector), metadata.labels))
-      .map(keyOf);
+/** Queues the services that select a pod when it changes. A pod without an address is in no service's endpoints. */
+export function enqueueServicesOfPods({ caches, enqueueOn }: Pick<ControllerContext, 'caches' | 'enqueueOn'>): void {
+  const servicesOf = ({ metadata, status }: Pod): readonly string[] =>
+    status?.podIP === undefined && status?.podIPs === undefined
+      ? []
+      : labelValues(metadata.namespace, metadata.labels)
+          .flatMap((label) => caches.of(services).find(bySelector, label))
+          .filter(({ spec }) => matchesLabels(requirementsOfMap(spec.selector), metadata.labels))
+          .map(keyOf);
+  const delayMsOf = (key: string): number =>
+    gatheringMs(caches.of(endpointSlices).count(byService, key) * maxEndpointsPerSlice);
+  enqueueOn(pods, servicesOf, { delayMsOf });
 }

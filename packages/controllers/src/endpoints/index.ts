@@ -6,6 +6,7 @@ import {
   type Endpoints,
   type Service,
   deepEqual,
+  endpointSlices,
   endpoints,
   nodes,
   pods,
@@ -16,23 +17,28 @@ import {
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
 import { type EndpointGroup, endpointGroups, selectsPods } from '../endpoint-slice/endpoints.ts';
-import { servicesOf } from '../endpoint-slice/index.ts';
+import { enqueueServicesOfPods } from '../endpoint-slice/index.ts';
 import { headlessLabel } from '../endpoint-slice/metadata.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
+import { createOwnWrites } from '../ownership/own-writes.ts';
 import { selectedPods } from '../pod/indexes.ts';
 
 export const managedByLabel = 'endpoints.kubernetes.io/managed-by';
 const managedByThisController = 'endpoint-controller';
 const overCapacityAnnotation = 'endpoints.kubernetes.io/over-capacity';
 const maxAddresses = 1000;
+/** After a write, the key is reconciled again after this time, even if no event arrives. */
+const recheckMs = 1000;
 
 export const endpointsController: ControllerDefinition = {
   name: 'endpoints-controller',
   serviceAccount: 'endpoint-controller',
-  workers: 5,
-  reads: [services, pods, nodes, endpoints],
+  workers: 16,
+  batchesWrites: true,
+  reads: [services, pods, nodes, endpoints, endpointSlices],
   register({ caches, client, enqueueOn }) {
     const resource = client.resource(endpoints);
+    const written = createOwnWrites();
     /** The Endpoints that deleted Services left behind. Handwritten ones that never had a Service stay. */
     const abandoned = new Map<string, Endpoints>();
     enqueueOn(services, (service, change) => {
@@ -42,9 +48,11 @@ export const endpointsController: ControllerDefinition = {
       else abandoned.delete(key);
       return [key];
     });
-    enqueueOn(pods, servicesOf(caches));
+    enqueueServicesOfPods({ caches, enqueueOn });
     enqueueOn(endpoints, (object, change) => (change === 'outdated' ? [] : [keyOf(object)]));
     return async (key, signal) => {
+      // An update of an old version would be refused.
+      if (!written.areSeen(key, caches.of(endpoints).revision)) return { requeueAfterMs: recheckMs };
       const service = caches.of(services).get(key);
       const known = caches.of(endpoints).get(key);
       const isOurs = known?.metadata.labels?.[managedByLabel] === managedByThisController;
@@ -54,18 +62,18 @@ export const endpointsController: ControllerDefinition = {
           await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal }).catch(undefinedIfGone);
         }
         abandoned.delete(key);
-        return;
+        return undefined;
       }
-      if (!selectsPods(service)) return;
+      if (!selectsPods(service)) return undefined;
       const wanted = endpointsOf(caches, service, known);
-      if (known && sameWhenStored(endpoints, wanted, known)) return;
+      if (known && sameWhenStored(endpoints, wanted, known)) return undefined;
       try {
-        if (known) await resource.update(wanted, { signal });
-        else await resource.create(wanted, { signal });
+        written.wrote(key, await resource[known ? 'update' : 'create'](wanted, { signal, metadataOnly: true }));
       } catch (error) {
         // If the object exists but is not in the cache yet, its event will queue the key again.
         if (!isAlreadyExists(error) && !isNamespaceTerminating(error)) throw error;
       }
+      return undefined;
     };
   },
 };

@@ -20,6 +20,16 @@ export type Change = 'added' | 'updated' | 'outdated' | 'deleted';
 /** Returns the keys to reconcile after a change of the object. */
 export type Concerns<T extends KubeObject> = (object: T, change: Change) => Iterable<string>;
 
+/** Ways to spare a controller work. They decide when a key is reconciled, never what the result is. */
+export interface Pacing<T extends KubeObject> {
+  /** Whether an update can change the result of a reconcile. Default: each can. */
+  readonly matters?: (old: T, object: T) => boolean;
+  /** Whether the object asks for new work. Its keys then wait in the queue's backlog, behind the work in progress. */
+  readonly isNewWork?: (object: T) => boolean;
+  /** How long a key waits for more changes, in milliseconds. For keys whose reconcile is long. Default: 0. */
+  readonly delayMsOf?: (key: string) => number;
+}
+
 export interface ControllerContext {
   /** The term's client: its writes carry the fence. It may have no more rights than the controller's ServiceAccount. */
   readonly client: ApiClient;
@@ -41,7 +51,7 @@ export interface ControllerContext {
    * Queues the keys that `concerns` returns for each change of this type, until the term ends. Existing objects count
    * as added.
    */
-  enqueueOn<T extends KubeObject>(type: ResourceType<T>, concerns: Concerns<T>): void;
+  enqueueOn<T extends KubeObject>(type: ResourceType<T>, concerns: Concerns<T>, pacing?: Pacing<T>): void;
   /** Registers a cleanup function that runs when the term ends. */
   atEnd(undo: () => void): void;
 }
@@ -54,6 +64,8 @@ export interface ControllerDefinition {
   /** Whether it runs only where `--controllers` names it. */
   readonly isOffByDefault?: boolean;
   readonly workers: number;
+  /** Whether the concurrent writes of its workers share calls. Default: false. */
+  readonly batchesWrites?: boolean;
   /** The resources whose caches it reads. */
   readonly reads: readonly ResourceType[];
   /** Whether it looks at `everyResource`. */

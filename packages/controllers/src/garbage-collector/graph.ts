@@ -19,7 +19,6 @@ const byOwner: Index<KubeObject> = {
   name: 'owner',
   valuesOf: ({ metadata }) => (metadata.ownerReferences ?? []).map(({ uid }) => uid),
 };
-const byUid: Index<KubeObject> = { name: 'uid', valuesOf: ({ metadata }) => [metadata.uid ?? ''] };
 
 /** An object together with its resource, which a cached object alone does not name in a usable way. */
 export interface Placed {
@@ -34,7 +33,8 @@ export function graphKey({ type, object }: Placed): string {
 
 export interface Graph {
   find(graphKey: string): Placed | undefined;
-  byUid(uid: string): Placed | undefined;
+  /** The owner that a reference of the dependent names, if a cache shows it. */
+  cachedOwner(dependent: KubeObject, reference: OwnerReference): Placed | undefined;
   dependentsOf(object: KubeObject): readonly Placed[];
   /** Whether the owner that a reference names exists, asking the server when the cache does not show it. */
   ownerOf(dependent: Placed, reference: OwnerReference, signal: AbortSignal): Promise<Owner>;
@@ -56,12 +56,11 @@ export function createGraph(everyResource: EveryResource, client: ApiClient): Gr
       const object = found?.cache.get(key.slice(space + 1));
       return found && object && { type: found.type, object };
     },
-    byUid(uid) {
-      for (const { type, cache } of all.values()) {
-        const [object] = cache.find(byUid, uid);
-        if (object) return { type, object };
-      }
-      return undefined;
+    cachedOwner({ metadata: { namespace } }, reference) {
+      const found = resourceOfKind(everyResource, reference);
+      const { name, uid } = reference;
+      const object = found?.cache.get(found.type.namespaced ? nameKey({ namespace, name }) : name);
+      return found && object?.metadata.uid === uid ? { type: found.type, object } : undefined;
     },
     dependentsOf: ({ metadata }) =>
       [...all.values()].flatMap(({ type, cache }) =>

@@ -132,8 +132,10 @@ function waitingFor(object: KubeObject, graph: Graph): ReadonlySet<string> {
   const uids = new Set<string>();
   const open = [object];
   for (let next = open.pop(); next; next = open.pop()) {
-    for (const { uid, blockOwnerDeletion } of next.metadata.ownerReferences ?? []) {
-      const owner = blockOwnerDeletion === true && !uids.has(uid) ? graph.byUid(uid)?.object : undefined;
+    for (const reference of next.metadata.ownerReferences ?? []) {
+      const { uid, blockOwnerDeletion } = reference;
+      const owner =
+        blockOwnerDeletion === true && !uids.has(uid) ? graph.cachedOwner(next, reference)?.object : undefined;
       if (!owner || !isWaiting(owner)) continue;
       uids.add(uid);
       open.push(owner);
@@ -145,11 +147,16 @@ function waitingFor(object: KubeObject, graph: Graph): ReadonlySet<string> {
 /** Queues a changed object. When it is deleted, also queues its dependents and the owners that waited for it. */
 function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, graph: Graph): void {
   const enqueue = (placed: Placed): void => queue.add(graphKey(placed));
-  const concerns = ({ metadata }: KubeObject): boolean =>
-    (metadata.ownerReferences?.length ?? 0) > 0 || metadata.deletionTimestamp !== undefined;
+  // An owner that the cache shows will queue its dependents when it is deleted.
+  const concerns = (object: KubeObject): boolean =>
+    isDying(object) ||
+    (object.metadata.ownerReferences ?? []).some((reference) => {
+      const owner = graph.cachedOwner(object, reference);
+      return !owner || isWaiting(owner.object);
+    });
   const enqueueOwners = (object: KubeObject): void => {
-    for (const { uid } of object.metadata.ownerReferences ?? []) {
-      const owner = graph.byUid(uid);
+    for (const reference of object.metadata.ownerReferences ?? []) {
+      const owner = graph.cachedOwner(object, reference);
       if (owner && isWaiting(owner.object)) enqueue(owner);
     }
   };

@@ -6,9 +6,9 @@ import {
   matchesLabels,
   parseLabelSelector,
   parseQuantity,
-  pods,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
+import { selectedPods } from '../pod/indexes.ts';
 import type { Undecided } from './decision.ts';
 import { type Proposal, type Unmeasured, proposalOf } from './proposals.ts';
 import { type Round, warn } from './round.ts';
@@ -34,7 +34,7 @@ export async function proposalsOf(
     reader,
     namespace,
     selector,
-    pods: selectedBy(selector, context.caches.of(pods).inNamespace(namespace)),
+    pods: selectedPods(context.caches, namespace, parseLabelSelector(selector)),
     current: spec?.replicas ?? 0,
     present,
     tolerance: { up: shareOf(behavior?.scaleUp?.tolerance), down: shareOf(behavior?.scaleDown?.tolerance) },
@@ -56,7 +56,7 @@ export function selectorProblem(round: Round, selector: string): Undecided | und
     warn(round, 'SelectorRequired', 'selector is required');
     return inactive('InvalidSelector', "the HPA target's scale is missing a selector");
   }
-  const own = selectedBy(selector, context.caches.of(pods).inNamespace(namespace));
+  const own = selectedPods(context.caches, namespace, parseLabelSelector(selector));
   const others = context.caches.of(horizontalPodAutoscalers).inNamespace(namespace).map(keyOf);
   const rivals = others.filter((key) => {
     const theirs = memories.get(key)?.selector ?? '';

@@ -19,6 +19,7 @@ export const nodeLifecycleController: ControllerDefinition = {
   name: 'node-lifecycle-controller',
   serviceAccount: 'node-controller',
   workers: 8,
+  batchesWrites: true,
   reads: [nodes, leases, pods],
   register(context) {
     const { caches, clock, settings, enqueueOn, atEnd } = context;

@@ -67,19 +67,18 @@ type Healths = ReadonlyMap<string, Health>;
 export function createZones({ nodes, isLate, recoveryMs, clock }: ZonesOptions): Zones {
   const lastTaken = new Map<string, number>();
   const lastSuspended = new Map<string, number>();
-  const counter = (isHealthy: (node: Node) => boolean): (() => Healths) => {
-    let counted: { readonly atMs: number; readonly zones: Healths } | undefined;
+  const recent = <T>(compute: (all: readonly Node[]) => T): (() => T) => {
+    let counted: { readonly atMs: number; readonly value: T } | undefined;
     return () => {
       const nowMs = clock.monotonicMs();
-      if (!counted || nowMs - counted.atMs >= countedForMs)
-        counted = { atMs: nowMs, zones: countZones(nodes(), isHealthy) };
-      return counted.zones;
+      if (!counted || nowMs - counted.atMs >= countedForMs) counted = { atMs: nowMs, value: compute(nodes()) };
+      return counted.value;
     };
   };
   const isReady = (node: Node): boolean => readyOf(node)?.status === 'True';
-  const [reported, expected] = [counter(isReady), counter((node) => isReady(node) && !isLate(node))];
+  const expected = recent((all) => countZones(all, (node) => isReady(node) && !isLate(node)));
   return {
-    allAreDown: () => hasNoReadyNode(reported()),
+    allAreDown: recent((all) => all.length > 0 && !all.some(isReady)),
     take(node) {
       const zone = zoneOf(node);
       const nowMs = clock.monotonicMs();

@@ -54,7 +54,7 @@ export function createStatusWriter<T extends Counting>(
   };
   const send = async (reported: T, signal: AbortSignal): Promise<T> => {
     const startMs = clock.monotonicMs();
-    const answer = await client.resource(type).updateStatus(reported, { signal });
+    const answer = await client.resource(type).updateStatus(reported, { signal, metadataOnly: true });
     lastWriteMs = clock.monotonicMs() - startMs;
     written.wrote(keyOf(answer), answer);
     return answer;
@@ -77,6 +77,11 @@ export function createStatusWriter<T extends Counting>(
       }
     },
   };
+}
+
+/** Whether the owner is new, or its spec has changed since its controller last reported. */
+export function isUnobserved({ metadata, status }: Counting): boolean {
+  return metadata.generation !== status?.observedGeneration;
 }
 
 function isInterim({ stored, reported }: Report<Counting>): boolean {

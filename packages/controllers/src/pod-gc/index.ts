@@ -41,13 +41,8 @@ export const podGarbageCollector: ControllerDefinition = {
     queue.add(sweepKey);
 
     const vanishedNodes = async (signal: AbortSignal): Promise<readonly string[]> => {
-      const named = new Set(
-        caches
-          .of(pods)
-          .list()
-          .map(({ spec }) => spec.nodeName ?? ''),
-      );
-      const missing = [...named].filter((name) => name !== '' && !caches.of(nodes).get(name));
+      const named = caches.of(pods).valuesIn(byNode);
+      const missing = named.filter((name) => !caches.of(nodes).get(name));
       for (const name of missingSince.keys()) if (!missing.includes(name)) missingSince.delete(name);
       for (const name of missing) if (!missingSince.has(name)) missingSince.set(name, clock.monotonicMs());
       const due = missing.filter((name) => clock.monotonicMs() - (missingSince.get(name) ?? 0) >= quarantineMs);

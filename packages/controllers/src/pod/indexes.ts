@@ -20,10 +20,16 @@ const byLabel: Index<Pod> = {
 
 export function selectedPods(caches: Caches, namespace: string | undefined, selector: LabelRequirements): Pod[] {
   const cache = caches.of(pods);
-  const [fewest = cache.inNamespace(namespace)] = selector
+  const [rarest] = requiredLabels(namespace, selector).sort(
+    (a, b) => cache.count(byLabel, a) - cache.count(byLabel, b),
+  );
+  const candidates = rarest === undefined ? cache.inNamespace(namespace) : cache.find(byLabel, rarest);
+  return candidates.filter(({ metadata }) => matchesLabels(selector, metadata.labels));
+}
+
+/** The labels that every selected pod has, as `labelValues` writes them. */
+export function requiredLabels(namespace: string | undefined, selector: LabelRequirements): string[] {
+  return selector
     .filter(({ operator, values }) => operator === 'in' && values.size === 1)
-    .flatMap(({ key, values: [value = ''] }) => labelValues(namespace, { [key]: value }))
-    .map((label) => cache.find(byLabel, label))
-    .sort((a, b) => a.length - b.length);
-  return fewest.filter(({ metadata }) => matchesLabels(selector, metadata.labels));
+    .flatMap(({ key, values: [value = ''] }) => labelValues(namespace, { [key]: value }));
 }

@@ -1,5 +1,5 @@
 /** The state of a pod, as controllers need it. */
-import { type Pod, type PodCondition, isFinished, isTerminating } from '@flotilla/api';
+import { type Pod, type PodCondition, deepEqual, isFinished, isTerminating } from '@flotilla/api';
 
 export function conditionOf(pod: Pod, type: string): PodCondition | undefined {
   return pod.status?.conditions?.find((condition) => condition.type === type);
@@ -18,6 +18,28 @@ export function readySinceMs(pod: Pod): number | undefined {
   const condition = conditionOf(pod, 'Ready');
   if (condition?.status !== 'True') return undefined;
   return condition.lastTransitionTime === undefined ? 0 : Date.parse(condition.lastTransitionTime);
+}
+
+/** For `sort`. Names decide between pods of the same second. */
+export function olderFirst({ metadata: a }: Pod, { metadata: b }: Pod): number {
+  if (a.creationTimestamp === b.creationTimestamp) return a.name < b.name ? -1 : 1;
+  return (a.creationTimestamp ?? '') < (b.creationTimestamp ?? '') ? -1 : 1;
+}
+
+/** Whether an update of a pod can change how its owner counts it. A binding or a new address cannot. */
+export function countsDifferently(old: Pod, pod: Pod): boolean {
+  return (
+    isFinished(old) !== isFinished(pod) ||
+    isTerminating(old) !== isTerminating(pod) ||
+    readySinceMs(old) !== readySinceMs(pod) ||
+    !deepEqual(old.metadata.labels, pod.metadata.labels) ||
+    !deepEqual(old.metadata.ownerReferences, pod.metadata.ownerReferences)
+  );
+}
+
+/** A reconcile reads all pods of an owner, so the changes among thousands are gathered first: 500 ms for 5,000 pods. */
+export function gatheringMs(podCount: number): number {
+  return podCount < 200 ? 0 : Math.min(podCount / 10, 1000);
 }
 
 /** Milliseconds until the pod counts as available: 0 when it does, undefined while it is not ready. */

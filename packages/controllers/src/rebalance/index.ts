@@ -10,7 +10,6 @@ import {
   type Node,
   type Pod,
   type ReplicaSet,
-  controllerOf,
   nodes,
   pods,
   replicaSets,
@@ -22,6 +21,7 @@ import { evictPod, isNotFound, isTooManyRequests, keyOf } from '@flotilla/api-cl
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { readyOf } from '../node-lifecycle/conditions.ts';
 import { hasEvictingTaint } from '../node-lifecycle/taints.ts';
+import { byController } from '../ownership/indexes.ts';
 import { availableInMs, isActive } from '../pod/state.ts';
 
 const failedAtAnnotation = 'flotilla.dev/failed-at';
@@ -86,12 +86,9 @@ async function moveSome(context: ControllerContext, target: Target, signal: Abor
   const { caches, clock } = context;
   let isBusy = false;
   for (const set of caches.of(replicaSets).list()) {
-    const { uid = '', namespace } = set.metadata;
+    const { uid = '' } = set.metadata;
     if ((set.spec.replicas ?? 0) < 2 || !admits(target.node, set)) continue;
-    const own = caches
-      .of(pods)
-      .inNamespace(namespace)
-      .filter((pod) => controllerOf(pod)?.uid === uid && isActive(pod));
+    const own = caches.of(pods).find(byController, uid).filter(isActive);
     const last = target.moves.get(uid);
     const isAvailable = (pod: Pod): boolean =>
       pod.metadata.uid !== last?.pod.metadata.uid &&

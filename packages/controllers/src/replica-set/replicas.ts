@@ -15,7 +15,8 @@ import type { ControllerDefinition } from '../framework/controller.ts';
 import { scalePods, unscaled } from '../ownership/exact-pods.ts';
 import { type OwnerKind, dependentsOf, ownersOf } from '../ownership/owner-kind.ts';
 import { createPodWriter } from '../ownership/pod-writer.ts';
-import { createStatusWriter } from '../ownership/status-writer.ts';
+import { createStatusWriter, isUnobserved } from '../ownership/status-writer.ts';
+import { countsDifferently, gatheringMs } from '../pod/state.ts';
 import { availabilityOf, statusOf } from './status.ts';
 
 export type Replicated = ReplicaSet | ReplicationController;
@@ -33,13 +34,17 @@ export function replicasController<T extends Replicated>(
     ...names,
     // A worker mostly waits for the server, and the pods of all workers are created together.
     workers: 64,
+    batchesWrites: true,
     reads: [type, pods],
     register(context) {
       const { caches, clock, enqueueOn } = context;
       const writer = createPodWriter(context);
       const statuses = createStatusWriter(context, type);
-      enqueueOn(type, (owner) => [keyOf(owner)]);
-      enqueueOn(pods, ownersOf(caches, ownerKind));
+      enqueueOn(type, (owner) => [keyOf(owner)], { isNewWork: isUnobserved });
+      enqueueOn(pods, ownersOf(caches, ownerKind), {
+        matters: countsDifferently,
+        delayMsOf: (key) => gatheringMs(caches.of(type).get(key)?.spec.replicas ?? 0),
+      });
 
       return async (key, signal) => {
         // The event of the last write will queue the key again.

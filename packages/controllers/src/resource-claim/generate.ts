@@ -13,6 +13,7 @@ import {
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
+import { patchCached } from '../caches/patch-cached.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { byController } from '../ownership/indexes.ts';
 import type { OwnWrites } from '../ownership/own-writes.ts';
@@ -52,7 +53,7 @@ export async function generateClaims(
   const resourceClaimStatuses = [...statuses.values()];
   if (deepEqual(resourceClaimStatuses, known)) return;
   try {
-    await client.resource(pods).updateStatus({ ...pod, status: { ...pod.status, resourceClaimStatuses } }, { signal });
+    await patchCached(client.resource(pods), pod, { status: { resourceClaimStatuses } }, { signal });
   } catch (error) {
     if (!isNotFound(error)) throw error;
   }

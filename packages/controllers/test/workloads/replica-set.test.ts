@@ -266,3 +266,20 @@ t.test('pods without a node, not ready, or cheap to delete go first', async (t) 
   t.same(left, others.map(({ metadata }) => metadata.name).sort());
   await cluster.close();
 });
+
+t.test('in a burst, an early ReplicaSet reports its ready pod before the late ones have begun', async (t) => {
+  const cluster = await startCluster({ nodes: 1 });
+  t.teardown(() => cluster.close());
+  const sets = cluster.client.resource(replicaSets);
+  const metadataOf = (i: number) => ({ name: `web-${String(i).padStart(3, '0')}`, namespace: 'default' });
+  for (let i = 0; i < 200; i++) await sets.create({ ...webReplicaSet(1), metadata: metadataOf(i) });
+  cluster.server.intercept = async ({ verb, ref }) => {
+    if (verb === 'create' && ref.resource === 'pods' && !ref.subresource) await sleep(cluster.clock, 1000);
+  };
+  await cluster.startControllers({ controllers: ['replicaset-controller'] });
+  await cluster.run(2500, 250);
+  t.ok((await cluster.pods()).length < 200);
+  t.match((await sets.get(metadataOf(0))).status, { readyReplicas: 1 });
+  cluster.server.intercept = () => undefined;
+  await cluster.clock.advance(1000);
+});
