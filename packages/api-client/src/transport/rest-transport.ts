@@ -65,7 +65,9 @@ export function restTransport(options: RestTransportOptions): Transport {
     get: (ref, { resourceVersion, query, signal }) =>
       call({ method: 'GET', path: restPath(ref) + restQuery({ ...query, resourceVersion }), signal }),
     async list(ref, { signal, keep = asItIs, ...query }) {
-      const list = listOf(await call({ method: 'GET', path: restPath(ref) + restQuery({ ...query, hints: undefined }), signal }));
+      const list = listOf(
+        await call({ method: 'GET', path: restPath(ref) + restQuery({ ...query, hints: undefined }), signal }),
+      );
       return { ...list, items: list.items.map(keep) };
     },
     async *watch(ref, { signal, ...query }) {

@@ -72,7 +72,10 @@ export const nodeLifecycleController: ControllerDefinition = {
       if (readyOf(node) && readyOf(node)?.status !== 'True') await markPodsNotReady(context, node, signal);
       const graceMs = graceMsOf(cached);
       const silenceInMs = graceMs - silenceMsOf(cached);
-      return { requeueAfterMs: Math.max(50, Math.min(waitMs, silenceInMs > 0 ? silenceInMs : graceMs, recheckMs)) };
+      const lookInMs = Math.min(silenceInMs > 0 ? silenceInMs : graceMs, recheckMs);
+      // A long wait ends early, on a whole second, so that one wake-up serves many nodes.
+      const earlyMs = lookInMs > 2000 ? (clock.monotonicMs() + lookInMs) % 1000 : 0;
+      return { requeueAfterMs: Math.max(50, Math.min(waitMs, lookInMs - earlyMs)) };
     };
   },
 };

@@ -14,7 +14,9 @@ import { createOwnWrites } from './own-writes.ts';
 const waitPerWrite = 10;
 const waitMaxMs = 3000;
 
-type Counts = { readonly [Name in 'observedGeneration' | 'readyReplicas' | 'availableReplicas']?: number | undefined };
+const countNames = ['observedGeneration', 'replicas', 'readyReplicas', 'availableReplicas'] as const;
+
+type Counts = { readonly [Name in (typeof countNames)[number]]?: number | undefined };
 
 interface Counting extends KubeObject {
   readonly spec: { readonly replicas?: number | undefined };
@@ -63,7 +65,8 @@ export function createStatusWriter<T extends Counting>(
   return {
     isSeen: (key) => written.areSeen(key, caches.of(type).revision),
     async write({ stored, reported }, signal) {
-      if (sameWhenStored(type, reported, stored)) return stored;
+      const isRecounted = countNames.some((name) => changeOf({ stored, reported }, name) !== 0);
+      if (!isRecounted && sameWhenStored(type, reported, stored)) return stored;
       const waitMs = isInterim({ stored, reported }) ? waitMsOf(stored) : 0;
       if (waitMs > 0) {
         queue.addAfter(keyOf(stored), waitMs);
@@ -84,9 +87,13 @@ export function isUnobserved({ metadata, status }: Counting): boolean {
   return metadata.generation !== status?.observedGeneration;
 }
 
-function isInterim({ stored, reported }: Report<Counting>): boolean {
-  const changeOf = (name: keyof Counts): number => (reported.status?.[name] ?? 0) - (stored.status?.[name] ?? 0);
-  const hasLost = changeOf('readyReplicas') < 0 || changeOf('availableReplicas') < 0;
-  const arePodsMissing = (reported.status?.availableReplicas ?? 0) < (reported.spec.replicas ?? 1);
-  return changeOf('observedGeneration') === 0 && !hasLost && arePodsMissing;
+function changeOf({ stored, reported }: Report<Counting>, name: keyof Counts): number {
+  return (reported.status?.[name] ?? 0) - (stored.status?.[name] ?? 0);
+}
+
+function isInterim(report: Report<Counting>): boolean {
+  const { spec, status } = report.reported;
+  const hasLost = changeOf(report, 'readyReplicas') < 0 || changeOf(report, 'availableReplicas') < 0;
+  const arePodsMissing = (status?.availableReplicas ?? 0) < (spec.replicas ?? 1);
+  return changeOf(report, 'observedGeneration') === 0 && !hasLost && arePodsMissing;
 }
