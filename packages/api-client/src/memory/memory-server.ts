@@ -148,7 +148,10 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
       const end = start + (options.hints?.wantsAllPages ? all.length : (options.limit ?? all.length));
       const { keep = asItIs } = options;
       const items = all.slice(start, end).map((object) => keep(kind.fromStored(object)));
-      return { resourceVersion: String(history.revision), continue: end < all.length ? String(end) : '', items };
+      const page = { resourceVersion: String(history.revision), continue: '', items };
+      if (end >= all.length) return page;
+      const isCounted = !options.labelSelector && !options.fieldSelector;
+      return { ...page, continue: String(end), ...(isCounted && { remainingItemCount: all.length - end }) };
     },
     async *watch(ref, watchOptions) {
       const { kind, namespace } = await begin('watch', ref);

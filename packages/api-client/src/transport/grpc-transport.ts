@@ -123,9 +123,11 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
       const response = await calls.unary(options, true, (rpc) => resources.List(request, rpc));
       // Further pages would be read from the store, and the stream comes from the watch cache.
       if (response.continue !== '' && hints?.wantsAllPages) return await streamedList(ref, options);
+      const remainingItemCount = Number(response.remaining_item_count);
       return {
         resourceVersion: response.resource_version,
         continue: response.continue,
+        ...(remainingItemCount > 0 && { remainingItemCount }),
         items: response.items.map((bytes) => keep(parseObject(bytes))),
       };
     },

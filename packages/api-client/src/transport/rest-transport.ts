@@ -130,6 +130,7 @@ function listOf(value: unknown): ObjectList {
   return {
     resourceVersion: textOf(meta['resourceVersion']),
     continue: textOf(meta['continue']),
+    ...(typeof meta['remainingItemCount'] === 'number' && { remainingItemCount: meta['remainingItemCount'] }),
     items: Array.isArray(items) ? items.map(typed) : [],
   };
 }

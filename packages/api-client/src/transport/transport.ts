@@ -124,6 +124,8 @@ export interface ObjectList<T extends KubeObject = KubeObject> {
   readonly resourceVersion: string;
   /** The token of the next page, or the empty string. */
   readonly continue: string;
+  /** The number of items after this page. Absent on the last page, and in a list with a selector. */
+  readonly remainingItemCount?: number;
   readonly items: readonly T[];
 }
 
