@@ -151,3 +151,12 @@ void t.test('the live picture fits, with the problems first and the next command
 t.test('control characters that a node reports do not reach the terminal', async (t) => {
   t.notMatch(renderView({ ...view, pods: [{ ...pod, status: '\x1b[2JRunning' }] }, []), '\x1b');
 });
+
+t.test('pods that are too many to follow are shown as a number', async (t) => {
+  const large = (count: number): ClusterView => ({ ...view, pods: [], counted: { pods: count } });
+  t.same(renderChanges(view, large(900)), ['pods: 900'], 'none is called gone');
+  t.same(renderChanges(large(900), large(900)), []);
+  t.same(renderChanges(large(900), view), ['pods: 1']);
+  const text = renderSummary(large(900), terminal).join('\n');
+  t.match(text, /^Cluster local: the components are well\n[^]*nodes +1\/1 ready\npods +900 +too many to follow/);
+});

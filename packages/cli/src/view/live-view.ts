@@ -1,5 +1,5 @@
 /** Keeps a view of the cluster on a terminal, drawn over itself, or prints what changes where there is no terminal. */
-import { type Clock, createTaskGroup, sleep } from '@flotilla/base';
+import { type Clock, sleep } from '@flotilla/base';
 import type { AdminClients, RunningProcess } from '@flotilla/cluster';
 import { Activity } from './activity.ts';
 import { followObjects } from './followed-objects.ts';
@@ -22,8 +22,7 @@ const periodMs = 1000;
 /** Runs until its signal is aborted. */
 export async function runLiveView({ admin, screen, frame, processes, clock, signal }: LiveViewOptions): Promise<void> {
   const activity = new Activity(clock);
-  const following = createTaskGroup();
-  const objects = followObjects(admin.api, following, activity.note);
+  const objects = followObjects(admin.api, { onChange: activity.note });
   let before: ClusterView | undefined;
   let lookedMs = clock.monotonicMs();
   let statesBefore = '';
@@ -33,13 +32,14 @@ export async function runLiveView({ admin, screen, frame, processes, clock, sign
     if (states.join() !== statesBefore) activity.note();
     statesBefore = states.join();
     if (activity.takeTurn()) {
-      const view = await observeCluster(admin, signal, objects);
+      const view = await observeCluster(admin, signal, objects.read);
       if (signal.aborted) break;
       const changes = before ? renderChanges(before, view) : [];
       if (changes.length > 0) activity.note();
       const nowMs = clock.monotonicMs();
-      // When the API server did not answer the last time, the pods scheduled since then are not known.
-      const scheduled = before?.apiAnswers === true ? scheduledBetween(before, view) : 0;
+      // Without the pods of the last look, those scheduled since then are not known.
+      const scheduled =
+        before?.apiAnswers === true && before.counted?.pods === undefined ? scheduledBetween(before, view) : 0;
       scheduledPerSecond = (scheduled * 1000) / Math.max(1, nowMs - lookedMs);
       lookedMs = nowMs;
       if (!screen.isTerminal && changes.length > 0) screen.print(changes.join('\n'));
@@ -51,5 +51,5 @@ export async function runLiveView({ admin, screen, frame, processes, clock, sign
     if (latest && screen.isTerminal) screen.draw((size) => renderSummary(latest, { ...shown, ...size }));
     await sleep(clock, periodMs, signal);
   }
-  await following.close();
+  await objects.close();
 }

@@ -82,15 +82,30 @@ export function renderChanges(before: ClusterView, after: ClusterView): readonly
   for (const [name, holder] of after.leaders) {
     note(before.leaders.get(name), holder, `${name} is led by ${holder || 'nobody'}`);
   }
-  const nodesBefore = new Map(before.nodes.map(({ name, ready }) => [name, String(ready)]));
-  for (const { name, ready } of after.nodes) {
-    note(nodesBefore.get(name), String(ready), `node ${name} is ${ready ? 'Ready' : 'not ready'}`);
+  for (const kind of ['nodes', 'pods'] as const) {
+    const [was, is] = [before.counted?.[kind], after.counted?.[kind]];
+    if (was === undefined && is === undefined) lines.push(...objectChanges[kind](before, after));
+    else note(String(was), String(is), `${kind}: ${is ?? after[kind].length}`);
   }
-  const podText = ({ status, ready, node }: PodView): string =>
-    `${status}${ready ? ', ready' : ''}${node === '' ? '' : ` on ${node}`}`;
-  const podsBefore = new Map(before.pods.map((pod) => [podKey(pod), podText(pod)]));
-  for (const pod of after.pods) note(podsBefore.get(podKey(pod)), podText(pod), `pod ${podKey(pod)}: ${podText(pod)}`);
-  const podsAfter = new Set(after.pods.map(podKey));
-  for (const gone of podsBefore.keys()) if (!podsAfter.has(gone)) lines.push(`pod ${gone} is gone`);
   return lines;
+}
+
+const objectChanges = { nodes: nodeChanges, pods: podChanges };
+
+function nodeChanges(before: ClusterView, after: ClusterView): readonly string[] {
+  const wasReady = new Map(before.nodes.map(({ name, ready }) => [name, ready]));
+  return after.nodes
+    .filter(({ name, ready }) => wasReady.get(name) !== ready)
+    .map(({ name, ready }) => `node ${name} is ${ready ? 'Ready' : 'not ready'}`);
+}
+
+function podChanges(before: ClusterView, after: ClusterView): readonly string[] {
+  const lineOf = (pod: PodView): string =>
+    `pod ${podKey(pod)}: ${pod.status}${pod.ready ? ', ready' : ''}${pod.node === '' ? '' : ` on ${pod.node}`}`;
+  const [linesBefore, keysAfter] = [new Set(before.pods.map(lineOf)), new Set(after.pods.map(podKey))];
+  const gone = before.pods.map(podKey).filter((key) => !keysAfter.has(key));
+  return [
+    ...after.pods.map(lineOf).filter((line) => !linesBefore.has(line)),
+    ...gone.map((key) => `pod ${key} is gone`),
+  ];
 }

@@ -30,7 +30,9 @@ const elections: Readonly<Record<string, string>> = {
 export function renderSummary(view: ClusterView, options: SummaryOptions): readonly string[] {
   const { cluster, footer, rows, columns, processes } = options;
   const problems = problemsOf(view, processes).map((problem) => cutInTheMiddle(`! ${problem}`, columns));
-  const verdict = problems.length === 0 ? 'all is well' : counted(problems.length, 'problem');
+  const seesAll = (view.counted?.nodes ?? view.counted?.pods) === undefined;
+  const fine = seesAll ? 'all is well' : 'the components are well';
+  const verdict = problems.length === 0 ? fine : counted(problems.length, 'problem');
   const table = textTable([...componentRows(view, processes), ...objectRows(view, options)]).split('\n');
   const top = [`Cluster ${cluster}: ${verdict}`, ...atMost(maxProblemLines, problems), '', ...table];
   const bottom = ['', ...footer];
@@ -77,7 +79,7 @@ function componentRows(view: ClusterView, processes: readonly RunningProcess[]):
 }
 
 function objectRows(
-  { apiAnswers, nodes, pods }: ClusterView,
+  { apiAnswers, nodes, pods, counted: counts }: ClusterView,
   { scheduledPerSecond }: SummaryOptions,
 ): readonly string[][] {
   if (!apiAnswers) return [];
@@ -85,9 +87,11 @@ function objectRows(
     `${all.filter(({ ready }) => ready).length}/${all.length} ready`;
   const waiting = pods.filter(waitsForNode).length;
   const rate = Math.round(scheduledPerSecond);
+  const scheduling = waiting + rate === 0 ? '' : `${waiting} without a node, ${rate} scheduled per second`;
+  const tooMany = 'too many to follow; `flotilla status` lists them';
   return [
-    ['nodes', share(nodes)],
-    ['pods', share(pods), waiting + rate === 0 ? '' : `${waiting} without a node, ${rate} scheduled per second`],
+    counts?.nodes === undefined ? ['nodes', share(nodes)] : ['nodes', String(counts.nodes), tooMany],
+    counts?.pods === undefined ? ['pods', share(pods), scheduling] : ['pods', String(counts.pods), tooMany],
   ];
 }
 

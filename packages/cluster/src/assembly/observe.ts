@@ -20,6 +20,8 @@ export interface ClusterView {
   readonly leaders: ReadonlyMap<string, string>;
   readonly nodes: readonly { readonly name: string; readonly ready: boolean }[];
   readonly pods: readonly PodView[];
+  /** The number of nodes or pods, if there are too many to follow. Their list is then empty. */
+  readonly counted?: { readonly nodes?: number | undefined; readonly pods?: number | undefined };
   /** Whether the API server answered. */
   readonly apiAnswers: boolean;
 }
@@ -36,7 +38,7 @@ export interface PodView {
 /** The timeout is long, so that a busy machine does not look dead. */
 const limits = { timeoutMs: 3000 };
 
-export type ReadObjects = (signal: AbortSignal) => Promise<Pick<ClusterView, 'nodes' | 'pods'>>;
+export type ReadObjects = (signal: AbortSignal) => Promise<Pick<ClusterView, 'nodes' | 'pods' | 'counted'>>;
 
 function listObjects(api: ApiClient): ReadObjects {
   return async (signal) => {
@@ -70,7 +72,7 @@ async function observeMember(etcd: EtcdClient, endpoint: string, signal: AbortSi
   }
 }
 
-type ObjectsView = Pick<ClusterView, 'leaders' | 'nodes' | 'pods' | 'apiAnswers'>;
+type ObjectsView = Pick<ClusterView, 'leaders' | 'nodes' | 'pods' | 'counted' | 'apiAnswers'>;
 
 async function observeObjects(api: ApiClient, read: ReadObjects, signal: AbortSignal): Promise<ObjectsView> {
   try {
