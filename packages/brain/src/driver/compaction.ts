@@ -1,6 +1,7 @@
 /**
  * Drops the old log, in memory and on disk, up to the durable state. Some entries are kept for members that lag. The
  * log is bounded by count, as etcd's is, and by size: 15,000 large values would fill the memory and the disk.
+ * A member without peers keeps in memory only what its durable state lacks; one that joins it gets a snapshot.
  */
 import type { Entry, Raft } from '@flotilla/raft';
 import type { DurableLog } from '../log/durable-log.ts';
@@ -44,7 +45,9 @@ export class Compaction {
   /** Call it after each run of entries, with the new applied index. */
   applied(index: number, entries: readonly Entry[]): void {
     const { raft, log, machine, snapshotCount, catchUpEntries, keepsLog, onFailure } = this.#options;
+    const marksBefore = this.#marks.length;
     this.#measure(entries);
+    if (this.#marks.length > marksBefore && !keepsLog()) this.#forgetIfAlone();
     const isDue =
       index - this.#compacted >= snapshotCount + catchUpEntries || this.#marks.length >= 2 * catchUpMebibytes;
     if (!isDue || keepsLog()) return;
@@ -61,6 +64,13 @@ export class Compaction {
   restarted(index: number): void {
     this.#compacted = Math.max(this.#compacted, index);
     this.#marks = this.#marks.filter((mark) => mark > index);
+  }
+
+  #forgetIfAlone(): void {
+    const { raft, machine } = this.#options;
+    const { config, applied, syncedIndex } = raft.status();
+    const isAlone = [...config.voters, ...config.votersOutgoing, ...config.learners].every((id) => id === raft.id);
+    if (isAlone) raft.compact(Math.min(machine.state.durable.index, applied, syncedIndex));
   }
 
   #measure(entries: readonly Entry[]): void {

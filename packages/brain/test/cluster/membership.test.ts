@@ -1,4 +1,5 @@
 /** The members of a cluster change while it runs. */
+import { silentLogger } from '@flotilla/base';
 import t from 'tap';
 import { addMember, planNewcomer } from '../support/growing.ts';
 import { connect, planCluster, startMember, until } from '../support/cluster.ts';
@@ -35,4 +36,30 @@ t.test('a member is added to a single one, joins, and is there after a restart',
   client.close();
   other.close();
   await Promise.all(again.map((brain) => brain.close()));
+});
+
+t.test('a single member keeps no old entries in memory, so a newcomer gets a snapshot', async (t) => {
+  const plan = await planCluster(1);
+  t.teardown(() => plan.clean());
+  const [one] = plan.members;
+  if (!one) throw new Error('no member');
+  const first = await startMember(one);
+  await first.ready;
+  const client = connect(plan.endpoints[0] ?? '');
+  await client.kv.Put({ key: key('early'), value: key('v') });
+  // A physical compaction waits until the state is durable.
+  const { header } = await client.kv.Put({ key: key('later'), value: key('v') });
+  await client.kv.Compact({ revision: header?.revision ?? 0, physical: true });
+  await client.kv.Put({ key: key('large'), value: Buffer.alloc(1024 * 1024) });
+
+  const { member } = await addMember(client, await planNewcomer(plan, 'two'));
+  const logged: string[] = [];
+  const second = await startMember(member, { logger: { ...silentLogger, info: (line) => void logged.push(line) } });
+  await second.ready;
+  const other = connect(`127.0.0.1:${member.clientPort}`);
+  t.equal((await other.kv.Range({ key: key('early') })).kvs.length, 1);
+  t.ok(logged.includes('installed a snapshot'));
+  client.close();
+  other.close();
+  await Promise.all([first.close(), second.close()]);
 });
