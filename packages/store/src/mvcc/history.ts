@@ -17,6 +17,8 @@ import type { Revision } from './superseded.ts';
 export const pageRecordsMax = 64;
 export const pageBytesMax = 16 * 1024;
 const defaultCacheBytes = 32 * 1024 * 1024;
+/** The cache starts at this size, and grows by each page that is read back. An API server seldom reads what it wrote. */
+const initialCacheBytes = 4 * 1024 * 1024;
 /**
  * The bytes that deleting a page counts as. Without this, a batch of thousands of deletions would block the event loop.
  */
@@ -90,7 +92,8 @@ class PageState implements Page {
 export class History {
   #pages: PageState[] = [];
   readonly #archive: PageArchive | undefined;
-  readonly #cacheBytes: number;
+  readonly #cacheMaxBytes: number;
+  #cacheBytes: number;
   /** Resident pages that the archive holds too, the longest unused first. */
   readonly #cached = new Set<PageState>();
   #cachedBytes = 0;
@@ -101,7 +104,8 @@ export class History {
 
   constructor(options: { archive?: PageArchive | undefined; cacheBytes?: number } = {}) {
     this.#archive = options.archive;
-    this.#cacheBytes = options.cacheBytes ?? defaultCacheBytes;
+    this.#cacheMaxBytes = options.cacheBytes ?? defaultCacheBytes;
+    this.#cacheBytes = Math.min(initialCacheBytes, this.#cacheMaxBytes);
   }
 
   get pageCount(): number {
@@ -300,6 +304,7 @@ export class History {
     if (!page.buffer) {
       assert(this.#archive !== undefined, 'a page is neither in memory nor archived');
       page.buffer = this.#archive.read(page.name);
+      this.#cacheBytes = Math.min(this.#cacheBytes + page.length, this.#cacheMaxBytes);
       this.#cache(page);
     } else if (this.#cached.delete(page)) {
       this.#cached.add(page);
