@@ -48,6 +48,8 @@ export interface ProxyOptions {
    * balancers, node ports and host ports.
    */
   readonly clusterNetwork?: NetworkAccess;
+  /** The nodes whose pods' host ports are served. Default: `nodeName`. */
+  readonly hostPortNodes?: readonly string[];
   /** Whether `nodePortAddresses` serve the built-in load balancers. Default: false. */
   readonly nodeLoadBalancers?: boolean;
   /** Nodes whose endpoints are avoided. Default: none. */
@@ -104,14 +106,13 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const informers = {
     services: createInformer(client, services, common),
     slices: createInformer(client, endpointSlices, common),
-    pods: createInformer(client, pods, {
-      ...common,
-      ...(!isOutside && { fieldSelector: `spec.nodeName=${nodeName}` }),
-    }),
     nodes: createInformer(client, nodes, { ...common, fieldSelector: `metadata.name=${nodeName}` }),
   };
+  const podsByNode = (options.hostPortNodes ?? [nodeName]).map((name) =>
+    createInformer(client, pods, { ...common, fieldSelector: `spec.nodeName=${name}` }),
+  );
   const health = createHealthServers(isOutside ? [] : nodePortAddresses, common);
-  const all = Object.values(informers);
+  const all = [...Object.values(informers), ...podsByNode];
   let scheduled = false;
   const metrics = options.metrics && proxyMetrics(options.metrics, nodePortAddresses, clock);
   if (metrics) {
@@ -136,7 +137,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     return serviceTable({
       services: informers.services.list(),
       slices: localDns === undefined || group.signal.aborted ? slices : withLocalDns(slices, localDns),
-      pods: informers.pods.list(),
+      pods: podsByNode.flatMap((informer) => informer.list()),
       nodePortAddresses,
       node: isOutside ? undefined : { name: nodeName, zone: node?.metadata.labels?.[zoneLabel] },
       clusterAddresses: !isOutside,

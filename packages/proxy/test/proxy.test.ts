@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { endpointSlices, events, services } from '@flotilla/api';
+import { endpointSlices, events, pods, services } from '@flotilla/api';
 import { type Clock, type NetworkAccess, ownNetwork, silentLogger, systemClock } from '@flotilla/base';
 import { holdPort, startProxy } from '@flotilla/proxy';
 import { ask, call, closed, openProxy, startEndpoint, testAddress, testPort, until } from './support/proxy-bench.ts';
@@ -367,4 +367,20 @@ t.test('close lets go of every port and connection', async (t) => {
   t.equal(error.code, 'ECONNREFUSED');
   bench.proxy = await startProxy({ nodeName: 'node-1', client: bench.client, logger: silentLogger });
   t.equal(await servedBy(clusterIP), first);
+});
+
+t.test('host ports are served only for the pods of the given nodes', async (t) => {
+  const options = { nodePortAddresses: [testAddress(4)], clusterNetwork: ownNetwork, hostPortNodes: ['a', 'b'] };
+  const { client, proxy } = await openProxy(t, options);
+  for (const [i, nodeName] of ['other', 'a', 'b'].entries()) {
+    const containers = [{ name: 'main', image: 'web', ports: [{ containerPort: 80, hostPort: testPort + i }] }];
+    const metadata = { name: nodeName, namespace: 'default' };
+    const pod = await client
+      .resource(pods)
+      .create({ apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName, containers } });
+    await client.resource(pods).updateStatus({ ...pod, status: { podIP: first } });
+  }
+  await until(() => proxy.routes().length >= 2);
+  const ports = proxy.routes().map(({ route }) => Number(/\d+$/.exec(route)));
+  t.same(new Set(ports), new Set([testPort + 1, testPort + 2]));
 });

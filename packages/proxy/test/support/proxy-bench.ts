@@ -33,7 +33,7 @@ export interface ProxyBench {
 
 export async function openProxy(
   t: Test,
-  options: Pick<ProxyOptions, 'nodePortAddresses' | 'clusterNetwork'> = {},
+  options: Pick<ProxyOptions, 'nodePortAddresses' | 'clusterNetwork' | 'hostPortNodes'> = {},
 ): Promise<ProxyBench> {
   const client = createMemoryServer().client();
   const proxy = await startProxy({ nodeName: 'node-1', client, logger: silentLogger, ...options });
