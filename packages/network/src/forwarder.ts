@@ -1,47 +1,30 @@
 /**
- * A TCP load balancer: it forwards TCP connections to live backends. It relies on one fact about
+ * A TCP load balancer for backends on any machine: it forwards connections to live ones. It relies on one fact about
  * TLS: a client's first flight (its ClientHello) has no side effect. So until a backend has answered with a first byte,
  * the flight can be sent to another backend. The client does not notice a backend that refuses, resets or stays silent.
  * A backend that dies later costs the client a retry. While no backend is alive, clients are held for a while, because
  * at the start of a cluster they are up before the API servers.
- *
- * New connections are assigned round-robin, and backends that failed recently are tried last, unless the caller gives the order.
  */
 import { once } from 'node:events';
-import { type AddressInfo, Server, type Socket, createConnection, createServer } from 'node:net';
-import {
-  type Clock,
-  type Logger,
-  OperatingError,
-  type Running,
-  apiListenBacklog,
-  codeOf,
-  limitConnections,
-  messageOf,
-} from '@flotilla/base';
+import { type AddressInfo, type Socket, createConnection, createServer } from 'node:net';
+import { type Clock, type Logger, type Running, limitConnections, messageOf } from '@flotilla/base';
+import { type ListenAddress, listen } from './listen.ts';
 
-export interface Backend {
+interface Backend {
   readonly name: string;
   readonly host: string;
   readonly port: number;
 }
 
-export interface ListenAddress {
-  readonly host: string;
-  readonly port: number;
-}
-
 export interface ForwarderOptions {
-  /** An address (port 0 for any free one), or a listener that was made elsewhere. */
-  readonly listen: ListenAddress | Server;
-  /** A function gives the backends in the order in which a new connection tries them. */
-  readonly backends: readonly Backend[] | (() => readonly Backend[]);
+  /** Port 0 for any free one. */
+  readonly listen: ListenAddress;
+  /** The backends in the order in which a new connection tries them. */
+  readonly backends: () => readonly Backend[];
   /** How long a backend may answer no new connection before the next one is tried, milliseconds. Default: 2,000. */
   readonly firstByteTimeoutMs?: number;
   /** How long a client is held while no backend answers, milliseconds. Default: 5,000. */
   readonly holdTimeoutMs?: number;
-  /** A client's connections beyond this number are reset. Default: only the connection budget limits them. */
-  readonly maxPerClient?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -69,9 +52,7 @@ const roundPauseMs = 25;
 
 /** @throws OperatingError `PORT_IN_USE` */
 export async function startForwarder(options: ForwarderOptions): Promise<Forwarder> {
-  const { clock, logger, firstByteTimeoutMs = 2000, holdTimeoutMs = 5000 } = options;
-  const { backends } = options;
-  const order = typeof backends === 'function' ? [] : [...backends];
+  const { backends, clock, logger, firstByteTimeoutMs = 2000, holdTimeoutMs = 5000 } = options;
   const sockets = new Set<Socket>();
   /** Connection → the name of its backend. */
   const answering = new Map<Socket, string>();
@@ -89,11 +70,10 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
 
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
     track(client);
-    forwardToFirstLive(client, typeof backends === 'function' ? backends() : rotate(order));
+    forwardToFirstLive(client, backends());
   });
 
-  const { maxPerClient } = options;
-  const connections = limitConnections(server, { name: 'API load balancer', isProxy: true, maxPerClient, logger });
+  const connections = limitConnections(server, { name: 'API load balancer', isProxy: true, logger });
 
   function forwardToFirstLive(client: Socket, candidates: readonly Backend[]): void {
     const flight: Buffer[] = [];
@@ -150,7 +130,6 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
           client.destroy();
           return;
         }
-        moveToEnd(order, candidate);
         logger.debug('backend failed; trying the next', { backend: candidate.name });
         tryNext(index + 1);
       });
@@ -175,30 +154,4 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
       await stopped;
     },
   };
-}
-
-/** The backends in the order to try them now; the first one goes to the end for the next connection. */
-function rotate(order: Backend[]): readonly Backend[] {
-  const current = [...order];
-  const first = order.shift();
-  if (first) order.push(first);
-  return current;
-}
-
-function moveToEnd(order: Backend[], backend: Backend): void {
-  const index = order.indexOf(backend);
-  if (index < 0) return;
-  order.splice(index, 1);
-  order.push(backend);
-}
-
-async function listen(server: Server, where: ListenAddress | Server): Promise<void> {
-  server.listen(where, apiListenBacklog);
-  try {
-    await once(server, 'listening');
-  } catch (error) {
-    if (codeOf(error) !== 'EADDRINUSE' || where instanceof Server) throw error;
-    const message = `port ${where.port} on ${where.host} is in use by another program`;
-    throw new OperatingError('PORT_IN_USE', message, { cause: error });
-  }
 }

@@ -8,4 +8,6 @@ export { type NodeIpv6, planRoutes } from './route-plan.ts';
 export { type EgressOptions, type EgressProviderName, startEgress } from './egress/egress.ts';
 export { defaultEgressLimits } from './egress/provider.ts';
 export { startConnectProxy } from './connect-proxy.ts';
-export { type Backend, type Forwarder, type ListenAddress, startForwarder } from './forwarder.ts';
+export { type Acceptor, startBalancer } from './balancer.ts';
+export { type Forwarder, startForwarder } from './forwarder.ts';
+export type { ListenAddress } from './listen.ts';

@@ -44,7 +44,7 @@ async function startWith(
 ): Promise<Forwarder> {
   const forwarder = await startForwarder({
     listen: { host: '127.0.0.1', port: 0 },
-    backends: ports.map((port) => ({ name: `p${port}`, host: '127.0.0.1', port })),
+    backends: () => ports.map((port) => ({ name: `p${port}`, host: '127.0.0.1', port })),
     firstByteTimeoutMs,
     holdTimeoutMs,
     clock,
@@ -69,15 +69,15 @@ async function askOnce(port: number, line: string): Promise<string> {
   }
 }
 
-void t.test('connections go to the backends in turn, and bytes go both ways', async (t) => {
+void t.test('connections go to the first backend, and bytes go both ways', async (t) => {
   const a = await startBackend(t, 'a');
   const b = await startBackend(t, 'b');
   const { port } = await startWith(t, [a.port, b.port]);
-  t.same([await askOnce(port, '1'), await askOnce(port, '2'), await askOnce(port, '3')], ['a:1', 'b:2', 'a:3']);
+  t.equal(await askOnce(port, '1'), 'a:1');
   const socket = createConnection({ host: '127.0.0.1', port });
   t.teardown(() => socket.destroy());
-  t.equal(await ask(socket, 'x'), 'b:x');
-  t.equal(await ask(socket, 'y'), 'b:y');
+  t.equal(await ask(socket, 'x'), 'a:x');
+  t.equal(await ask(socket, 'y'), 'a:y');
 });
 
 void t.test('a dead backend is passed over without the client noticing', async (t) => {
@@ -96,7 +96,6 @@ void t.test('a mute backend is passed over with the same first flight', async (t
   const b = await startBackend(t, 'b');
   const { port } = await startWith(t, [mute.port, b.port], { firstByteTimeoutMs: 50 });
   t.equal(await askOnce(port, 'hello'), 'b:hello');
-  t.equal(await askOnce(port, 'hello'), 'b:hello', 'and it is tried last from then on');
 });
 
 void t.test('a client keeps its place at a backend that is busy with others', async (t) => {
@@ -163,7 +162,7 @@ void t.test('a port in use is a clear error, and close ends everything', async (
   await t.rejects(
     startForwarder({
       listen: { host: '127.0.0.1', port: a.port },
-      backends: [],
+      backends: () => [],
       clock: systemClock,
       logger: silentLogger,
     }),

@@ -1,7 +1,7 @@
 /** The secure port. It serves REST over HTTP/2 or HTTP/1.1, and gRPC over HTTP/2. */
 import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
 import { type Server, createServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import {
   type Logger,
@@ -45,6 +45,8 @@ export interface SecurePortOptions {
 export interface SecurePort {
   /** `host:port`. */
   readonly address: string;
+  /** Serves a connection that a load balancer has accepted. Returns false, without touching it, once the port is closing. */
+  readonly accept: (socket: Socket, limits: { readonly maxPerClient?: number | undefined }) => boolean;
   /** Stops accepting connections, and closes the open ones within `graceMs`. */
   close(graceMs: number): Promise<void>;
 }
@@ -100,14 +102,16 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
 
   return {
     address: address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`,
+    accept(socket, limits) {
+      if (server.listening) connections.adopt(socket, limits);
+      return server.listening;
+    },
     async close(graceMs) {
-      const closed = new Promise<void>((resolve) => {
-        server.close(() => resolve());
-      });
+      server.close();
       const drained = options.http2.close(graceMs);
       server.closeIdleConnections();
       const timer = setTimeout(() => connections.destroyAll(), graceMs);
-      await Promise.all([closed, drained]);
+      await Promise.all([connections.closed(), drained]);
       clearTimeout(timer);
     },
   };

@@ -30,7 +30,7 @@ import { knownHosts } from '../rest/known-hosts.ts';
 import { createListener } from '../rest/listener.ts';
 import { createResources } from '../rest/resources.ts';
 import { createRouter } from '../rest/router.ts';
-import { openSecurePort } from '../rest/secure-port.ts';
+import { type SecurePort, openSecurePort } from '../rest/secure-port.ts';
 import { serverKeysHandler } from '../rest/server-keys.ts';
 import { sharedImagesHandler } from '../rest/shared-images.ts';
 import { storageMetrics } from '../store/metrics.ts';
@@ -48,9 +48,7 @@ import { reviewHandlers } from '../subresources/reviews.ts';
 import type { Core } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
 
-export interface Serving {
-  /** `host:port`. */
-  readonly address: string;
+export interface Serving extends Pick<SecurePort, 'address' | 'accept'> {
   close(): Promise<void>;
 }
 
@@ -99,6 +97,7 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
   });
   return {
     address: port.address,
+    accept: port.accept,
     async close() {
       stopping.abort();
       // Ends all watches, so that their connections can drain.

@@ -7,7 +7,7 @@ import { startCore } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
 import { type Serving, startServing } from './serving.ts';
 
-export interface RunningApiServer extends Running {
+export interface RunningApiServer extends Running, Pick<Serving, 'accept'> {
   /** `host:port`; serves REST and gRPC, both over TLS. */
   readonly address: string;
   readonly metrics: Metrics;
@@ -34,8 +34,8 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
   }
   startControllers(core, options);
 
-  const { address } = serving;
+  const { address, accept } = serving;
   core.logger.info('serving', { address });
   let stopping: Promise<void> | undefined;
-  return { address, metrics: core.metrics, stopped: core.tasks.stopped, close: () => (stopping ??= stop()) };
+  return { address, accept, metrics: core.metrics, stopped: core.tasks.stopped, close: () => (stopping ??= stop()) };
 }

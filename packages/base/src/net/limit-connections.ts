@@ -24,14 +24,21 @@ export interface ConnectionLimitOptions {
 export interface LimitedConnections {
   /** Marks a connection as authenticated. Takes the accepted socket, or the TLS socket on top of it. */
   trust(socket: Socket): void;
+  /** Gives the server a connection that another listener has accepted, under that listener's limit for a client. */
+  adopt(socket: Socket, limits: Pick<ConnectionLimitOptions, 'maxPerClient'>): void;
+  /** Forgets a connection that another server has adopted. */
+  release(socket: Socket): void;
+  /** Resolves when the connections of this moment have closed. `server.close` does not wait for adopted ones. */
+  closed(): Promise<void>;
   destroyAll(): void;
 }
 
 /** Runs before the server's other `connection` listeners, which may thus get a destroyed socket if `maxPerClient` is set. */
 export function limitConnections(server: Server, options: ConnectionLimitOptions): LimitedConnections {
-  const { name, isProxy = false, maxPerClient = Infinity, logger = silentLogger } = options;
+  const { name, isProxy = false, logger = silentLogger } = options;
   const warn = limitedWarnings(logger, systemClock);
-  const sockets = new Set<Socket>();
+  /** Connection → the function that forgets it. */
+  const sockets = new Map<Socket, () => void>();
   const leases = new Map<string, BudgetLease>();
   const counts = new Map<string, number>();
   const count = (client: string, change: number): void => {
@@ -39,9 +46,7 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
     if (sum === 0) counts.delete(client);
     else counts.set(client, sum);
   };
-  server.prependListener('connection', (socket: Socket) => {
-    // An HTTP server gets a connection again after it has declined an upgrade.
-    if (sockets.has(socket)) return;
+  const admit = (socket: Socket, maxPerClient = Infinity): void => {
     const [client, peer] = [clientOf(socket.remoteAddress), peerOf(socket)];
     if ((counts.get(client) ?? 0) >= maxPerClient) {
       warn('rejected a connection: the client has too many', { listener: name, client, limit: maxPerClient });
@@ -52,20 +57,34 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
       socket.destroy();
     };
     const lease = connectionBudget().admit({ client: `${name} ${client}`, descriptors: isProxy ? 2 : 1, evict });
-    sockets.add(socket);
     leases.set(peer, lease);
     count(client, 1);
-    socket.once('close', () => {
+    const forget = (): void => {
+      socket.off('close', forget);
       lease.release();
       sockets.delete(socket);
       if (leases.get(peer) === lease) leases.delete(peer);
       count(client, -1);
-    });
+    };
+    sockets.set(socket, forget);
+    socket.on('close', forget);
+  };
+  server.prependListener('connection', (socket: Socket) => {
+    // It is known if it was adopted, or if an HTTP server gets it again after it has declined an upgrade.
+    if (!sockets.has(socket)) admit(socket, options.maxPerClient);
   });
   return {
     trust: (socket) => leases.get(peerOf(socket))?.trust(),
+    adopt(socket, { maxPerClient }) {
+      admit(socket, maxPerClient);
+      if (sockets.has(socket)) server.emit('connection', socket);
+    },
+    release: (socket) => sockets.get(socket)?.(),
+    async closed() {
+      await Promise.all([...sockets.keys()].map((socket) => new Promise((resolve) => socket.once('close', resolve))));
+    },
     destroyAll() {
-      for (const socket of sockets) socket.destroy();
+      for (const socket of sockets.keys()) socket.destroy();
     },
   };
 }

@@ -45,6 +45,8 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
   markHandled(failed);
 
   const reconcile = (): void => manager.apply(planComponents(spec, { outputs, renewals }));
+  const acceptorOf: LaunchContext['acceptorOf'] = (name) =>
+    manager.components.find(({ plan }) => plan.name === name)?.instance?.acceptor;
   const manager = createPlanManager({
     clock: options.clock,
     launch(plan) {
@@ -53,7 +55,7 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
       const { restart } = spec.supervision;
       const retriesStart =
         plan.addon !== undefined || (plan.placement === 'process' && spec.supervision.retriesStart === true);
-      return launch(plan, { ...options, shared, restart, retriesStart, onEvent, onProblem, onFailure });
+      return launch(plan, { ...options, shared, restart, retriesStart, onEvent, onProblem, onFailure, acceptorOf });
     },
     onReady(_, instance) {
       shared = { ...shared, ...instance.shared };

@@ -5,6 +5,7 @@
 import { OperatingError, type Running, createLogger, isRecord, messageOf, sleep, systemClock } from '@flotilla/base';
 import { saveCodeCache } from '../code-cache.ts';
 import { type ComponentInput, type Daemon, type Started, startDaemon } from '../components/component.ts';
+import { acceptFromSupervisor } from '../manager/hand-over.ts';
 import { tellSupervisor } from '../manager/supervised-process.ts';
 import { catalog } from '../plan/catalog.ts';
 
@@ -78,12 +79,13 @@ function inputOf(argv: readonly string[]): ComponentInput {
 /** Reports when the daemon is ready. Resolves like `stopped`: when it has stopped, with the reason if it failed. */
 async function serve(
   { tuneProcess }: Daemon,
-  { ready }: Started,
+  { ready, accept }: Started,
   stopped: Promise<string | undefined>,
 ): Promise<string | undefined> {
   const failedEarly = Promise.resolve(ready).then(() => undefined, messageOf);
   const isReady = failedEarly.then((failure) => failure === undefined);
   if (await Promise.race([isReady, stopped.then(() => false)])) {
+    if (accept) acceptFromSupervisor(accept);
     await tellSupervisor({ type: 'ready' });
     saveCodeCache();
     tuneProcess?.();

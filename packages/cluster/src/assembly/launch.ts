@@ -12,6 +12,7 @@ import {
   messageOf,
   sleep,
 } from '@flotilla/base';
+import type { Acceptor } from '@flotilla/network';
 import {
   type AnyComponent,
   type ComponentContext,
@@ -30,9 +31,11 @@ export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | '
   readonly pid: number | undefined;
   readonly state: ProcessState;
   readonly restarts: number;
+  /** Undefined unless it is ready. */
+  readonly acceptor: Acceptor | undefined;
 }
 
-export interface LaunchContext extends Pick<ComponentContext, 'onProblem'> {
+export interface LaunchContext extends Pick<ComponentContext, 'onProblem' | 'acceptorOf'> {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly env: ComponentContext['env'];
@@ -79,7 +82,7 @@ export function environmentOf(kind: string, env: LaunchContext['env']): LaunchCo
 
 function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   const { name, kind, isDaemon, logFile } = plan;
-  const { env, clock, shared, onProblem } = context;
+  const { env, clock, shared, onProblem, acceptorOf } = context;
   const fd = logFile === undefined ? undefined : openSync(logFile, 'a', 0o600);
   const logger = (level: LogLevel = 'info'): Logger =>
     fd === undefined ? context.logger : createLogger({ component: name, level, fd });
@@ -87,12 +90,16 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
   const starting = loadComponent(kind).then(start);
   let started: Started | undefined;
   let state: ProcessState = 'starting';
+  const acceptor: Acceptor = {
+    ping: () => Promise.resolve(true),
+    accept: (socket, limits) => Promise.resolve(started?.accept?.(socket, limits) ?? false),
+  };
 
   async function start(component: AnyComponent): Promise<Started> {
     const backoff = createBackoff({ initialMs: 200, maxMs: 5_000 }, context.randomness);
     for (let isRetry = false; ; isRetry = true) {
       try {
-        const running = await startComponent(component, plan, { env, clock, logger, shared, onProblem });
+        const running = await startComponent(component, plan, { env, clock, logger, shared, onProblem, acceptorOf });
         if (isRetry) onProblem?.(undefined);
         return running;
       } catch (error) {
@@ -134,6 +141,9 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
     restarts: 0,
     get state() {
       return state;
+    },
+    get acceptor() {
+      return state === 'ready' ? acceptor : undefined;
     },
     get outputs() {
       return started?.outputs;

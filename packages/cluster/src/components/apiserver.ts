@@ -14,7 +14,8 @@ export const apiServer: Daemon<typeof table> = {
       dashboardDirectory: packageFiles.dashboard,
       logger: logger(logLevelOf(flags['log-level'])),
     });
-    return { stopped: server.stopped, close: () => server.close(), outputs: { apiServerAddress: server.address } };
+    const { stopped, accept, address } = server;
+    return { stopped, accept, close: () => server.close(), outputs: { apiServerAddress: address } };
   },
   tuneProcess: tuneForServer,
 };

@@ -17,6 +17,8 @@ import {
   parseOptions,
 } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
+import type { Acceptor } from '@flotilla/network';
+import type { Accept } from '../manager/hand-over.ts';
 
 /** A component that always runs in the supervisor's process. */
 export interface Component<Options> {
@@ -50,6 +52,8 @@ export interface ComponentContext {
   readonly logger: (level?: LogLevel) => Logger;
   /** Empty in a daemon's own process. */
   readonly shared: Shared;
+  /** Finds a daemon of the same supervisor by name. Undefined unless it is ready. */
+  readonly acceptorOf?: ((name: string) => Acceptor | undefined) | undefined;
   /** Tells the user of a local cluster what is stuck, as a sentence without a full stop; undefined when it no longer is. */
   readonly onProblem?: ((problem: string | undefined) => void) | undefined;
 }
@@ -64,6 +68,8 @@ export interface Started extends Partial<Running> {
   readonly renewed?: Promise<void> | undefined;
   /** Calls the listener once the cluster's add-on settings are known, and after each change. Call it only once. */
   readonly followAddons?: ((listener: (isEnabled: (addon: AddonSwitch) => boolean) => void) => void) | undefined;
+  /** Present in a daemon to which the API load balancer hands connections. */
+  readonly accept?: Accept | undefined;
   readonly outputs?: Outputs | undefined;
   readonly shared?: Shared | undefined;
 }

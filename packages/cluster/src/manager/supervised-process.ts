@@ -21,6 +21,8 @@ import {
   markHandled,
 } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
+import type { Acceptor } from '@flotilla/network';
+import { acceptorOf } from './hand-over.ts';
 
 export interface ProcessSpec {
   readonly name: string;
@@ -43,6 +45,8 @@ export interface SupervisedProcess {
   /** Undefined while the process is not running. */
   readonly pid: number | undefined;
   readonly restarts: number;
+  /** Hands connections to the process, which must call `acceptFromSupervisor`. Undefined unless it is ready. */
+  readonly acceptor: Acceptor | undefined;
   /** Resolves when the process first becomes ready; rejects with `COMPONENT_FAILED` if it never will. */
   readonly ready: Promise<void>;
   /** Sends SIGTERM, and kills the process if it is still running after `graceMs`. Idempotent. */
@@ -68,6 +72,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
   const backoff = createBackoff({ initialMs: 100, maxMs: 10_000 }, options.randomness);
   let state: ProcessState = 'starting';
   let child: ChildProcess | undefined;
+  let acceptor: Acceptor | undefined;
   let restarts = 0;
   let wasReady = false;
   let reason: string | undefined;
@@ -85,6 +90,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     const startedMs = clock.monotonicMs();
     const running = spawnLogged(spec);
     child = running;
+    acceptor = acceptorOf(running, clock);
     running.on('message', (value) => {
       const { type, message } = isRecord(value) ? value : {};
       if (type === 'failed') reason = String(message);
@@ -135,6 +141,9 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     },
     get restarts() {
       return restarts;
+    },
+    get acceptor() {
+      return state === 'ready' ? acceptor : undefined;
     },
     ready,
     async close(graceMs) {

@@ -207,7 +207,7 @@ export const catalog: readonly CatalogEntry[] = [
     plan: gateway.planCsrApprover,
   }),
   entry({ kind: 'service-routes', load: async () => (await hostAccess()).serviceRoutes, plan: gateway.planForSandbox }),
-  entry({ kind: 'host-proxy', load: async () => (await hostAccess()).hostProxy, plan: gateway.planForSandbox }),
+  entry({ kind: 'host-proxy', load: async () => (await hostAccess()).hostProxy, plan: gateway.planHostProxy }),
   entry({ kind: 'addon-watch', group: 'control-plane', load: addonWatch, plan: bootstrap.planAddonWatch }),
   entry({ kind: 'node-addon-watch', group: 'agent', load: addonWatch, plan: host.planNodeAddonWatch }),
   ...addons.flatMap(({ name, isOffByDefault, components = [] }) =>

@@ -2,7 +2,11 @@
 import type { OptionsOf } from '../components/component.ts';
 import type { CsrApproverOptions } from '../components/gateway/csr-approver.ts';
 import type { DefaultObjectsOptions } from '../components/gateway/default-objects.ts';
-import type { ApiLoadBalancerOptions, HostIngressOptions } from '../components/gateway/host-access.ts';
+import type {
+  ApiLoadBalancerOptions,
+  HostIngressOptions,
+  HostProxyOptions,
+} from '../components/gateway/host-access.ts';
 import type { NamespacesOptions } from '../components/gateway/namespaces.ts';
 import type { dns } from '../components/worker/dns.ts';
 import {
@@ -33,7 +37,7 @@ export function planNamespaces({ spec, machine }: PlanInput): readonly Planned<N
 export function planApiLoadBalancer({ spec, machine }: PlanInput): readonly Planned<ApiLoadBalancerOptions>[] {
   if (!machine.gateway) return [];
   const listen = { host: machine.address, port: machine.gateway.apiPort };
-  return [{ waitsFor: ['namespaces'], options: { listen, backends: apiServersOf(spec) } }];
+  return [{ waitsFor: ['namespaces'], options: { listen, apiServers: apiServersOf(spec).map(({ name }) => name) } }];
 }
 
 export const dnsIdentity: Identity = { id: 'dns', user: 'system:kube-dns', onNode: true };
@@ -72,6 +76,11 @@ export function planCsrApprover({ spec, machine }: PlanInput): readonly Planned<
 
 export function planHostIngress({ machine }: PlanInput): readonly Planned<HostIngressOptions>[] {
   return machine.gateway ? [{ ...needsApi, options: { address: machine.gateway.ingressAddress } }] : [];
+}
+
+export function planHostProxy(input: PlanInput): readonly Planned<HostProxyOptions>[] {
+  const nodes = input.spec.machines.flatMap(({ name, worker }) => (worker ? name : []));
+  return planForSandbox(input).map((planned) => ({ ...planned, options: { nodes } }));
 }
 
 /** Plans a component without options that is needed only if the nodes have a network of their own. */

@@ -7,35 +7,42 @@ import { hostname } from 'node:os';
 import { serviceCidrs } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
-import { type Backend, type ListenAddress, defaultEgressLimits, startForwarder } from '@flotilla/network';
+import { type ListenAddress, defaultEgressLimits, startBalancer } from '@flotilla/network';
 import { type Component, type ComponentContext, type Shared, adminApi, provided } from '../component.ts';
 import { keepObjects } from '../ensure-object.ts';
 
 export interface ApiLoadBalancerOptions {
   readonly listen: ListenAddress;
-  readonly backends: readonly Backend[];
+  /** Names of the API servers. */
+  readonly apiServers: readonly string[];
 }
 
 /** It also listens inside the cluster namespaces, if there are any. */
 export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
-  async start({ listen, backends }, { clock, logger, shared }) {
-    const forward = (at: ListenAddress | Server, maxPerClient?: number) =>
-      startForwarder({ listen: at, backends, maxPerClient, clock, logger: logger() });
-    const outside = await forward(listen);
+  async start({ listen, apiServers }, { clock, logger, shared, acceptorOf }) {
+    const backends = () => apiServers.flatMap((name) => provided(acceptorOf, 'the supervisor')(name) ?? []);
+    const balance = (at: ListenAddress | Server, maxPerClient?: number) =>
+      startBalancer({ listen: at, backends, maxPerClient, clock, logger: logger() });
+    const outside = await balance(listen);
     if (!shared.clusterNetwork) return outside;
-    // The API servers see all pods at one address, so only here can one be told from the others.
-    const inside = await forward(shared.clusterNetwork.apiListener, defaultEgressLimits().connections).catch(
+    // Each pod has an address of its own here, while all clients outside share the loopback's.
+    const inside = await balance(shared.clusterNetwork.apiListener, defaultEgressLimits().connections).catch(
       (error: unknown) => endAfter(error, [() => outside.close()]),
     );
     return { close: () => endAll([() => inside.close(), () => outside.close()]) };
   },
 };
 
+export interface HostProxyOptions {
+  /** Names of the nodes in the cluster network. Simulated nodes have no host ports, and may have very many pods. */
+  readonly nodes: readonly string[];
+}
+
 /** Serves load balancers and node ports on this machine. With the process runtime the nodes' own proxies do that. */
-export const hostProxy: Component<object> = {
-  async start(_, context) {
+export const hostProxy: Component<HostProxyOptions> = {
+  async start({ nodes }, context) {
     const { startProxy } = await import('@flotilla/proxy');
-    const options = { nodeName: hostname(), client: adminApi(context), logger: context.logger() };
+    const options = { nodeName: hostname(), hostPortNodes: nodes, client: adminApi(context), logger: context.logger() };
     const proxy = await startProxy({ ...options, clusterNetwork: clusterNetworkOf(context).access });
     return { close: () => proxy.close() };
   },

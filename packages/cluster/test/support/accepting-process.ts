@@ -1,0 +1,16 @@
+/** A daemon that answers each line of a connection with `<name>:<line>`. Its first argument is the name. */
+import { createServer } from 'node:net';
+import { limitConnections } from '@flotilla/base';
+import { acceptFromSupervisor } from '../../dist/manager/hand-over.js';
+
+const server = createServer((socket) => {
+  socket.on('error', () => socket.destroy());
+  socket.on('data', (line) => socket.write(`${process.argv[2]}:${line.toString()}`));
+});
+const connections = limitConnections(server, { name: 'test' });
+acceptFromSupervisor((socket, limits) => {
+  connections.adopt(socket, limits);
+  return true;
+});
+process.once('disconnect', () => process.exit(0));
+process.send?.({ type: 'ready' });

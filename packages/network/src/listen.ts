@@ -1,0 +1,21 @@
+/** The listener of an API load balancer. */
+import { once } from 'node:events';
+import { Server } from 'node:net';
+import { OperatingError, apiListenBacklog, codeOf } from '@flotilla/base';
+
+export interface ListenAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** @throws OperatingError `PORT_IN_USE` */
+export async function listen(server: Server, where: ListenAddress | Server): Promise<void> {
+  server.listen(where, apiListenBacklog);
+  try {
+    await once(server, 'listening');
+  } catch (error) {
+    if (codeOf(error) !== 'EADDRINUSE' || where instanceof Server) throw error;
+    const message = `port ${where.port} on ${where.host} is in use by another program`;
+    throw new OperatingError('PORT_IN_USE', message, { cause: error });
+  }
+}
