@@ -89,3 +89,33 @@ t.test('a control plane that has rested optimizes its code again under load', as
   const results = await Promise.all([process.execPath, node].filter(Boolean).map((one) => run(one, args)));
   for (const { stderr } of results) t.equal(stderr, '', 'V8 knows each flag');
 });
+
+t.test("a controller manager's heap stays near its live data", async (t) => {
+  const churn = `
+    import { setImmediate } from 'node:timers/promises';
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { tuneForServer } from ${JSON.stringify(engine)};
+    const mebibytes = (name) => getHeapSpaceStatistics().find((space) => space.space_name === name).space_size / 2 ** 20;
+    // 40 MiB are live, and each part lives long enough to be promoted.
+    const part = () => Array.from({ length: 8 }, () => new Array(8192).fill(0));
+    const kept = Array.from({ length: 80 }, part);
+    tuneForServer();
+    gc();
+    let [young, old] = [0, 0];
+    for (let i = 0; i < 300; i++) {
+      kept[i % 80] = part();
+      [young, old] = [Math.max(young, mebibytes('new_space')), Math.max(old, mebibytes('old_space'))];
+      await setImmediate();
+    }
+    console.log(JSON.stringify({ young, old }));`;
+  const sizeAndRun = `
+    import { execFileSync } from 'node:child_process';
+    import { sizedEnvironment } from ${JSON.stringify(engine)};
+    // Without helper threads, the pace of marking does not depend on the machine's load.
+    const args = ['--single-threaded-gc', '--no-incremental-marking', '--expose-gc', '--input-type=module', '-e', ${JSON.stringify(churn)}];
+    execFileSync(process.execPath, args, { env: sizedEnvironment('controllers', {}), stdio: 'inherit' });`;
+  const { stdout, stderr } = await run(node || process.execPath, ['--input-type=module', '-e', sizeAndRun]);
+  const { young, old } = JSON.parse(stdout) as { young: number; old: number };
+  t.ok(young <= 33 && old < 128, stdout);
+  t.equal(stderr, '', 'V8 knows each flag');
+});

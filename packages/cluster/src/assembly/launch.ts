@@ -20,6 +20,7 @@ import {
   type Started,
   startComponent,
 } from '../components/component.ts';
+import { sizedEnvironment } from '../components/v8-flags.ts';
 import type { ComponentInstance } from '../manager/component-manager.ts';
 import { type ProcessEvent, type ProcessState, startSupervisedProcess } from '../manager/supervised-process.ts';
 import { packageFiles } from '../package-files.ts';
@@ -60,7 +61,7 @@ function launchProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   const { name, kind, options, argv, enter, logFile = devNull } = plan;
   const daemon = [process.execPath, packageFiles.command, kind, optionsFlag + JSON.stringify(options), ...argv];
   const [command = '', ...args] = enter ? ['nsenter', ...enter, ...daemon] : daemon;
-  const spec = { name, command, args, env: environmentOf(kind, context.env), logFile };
+  const spec = { name, command, args, env: sizedEnvironment(kind, environmentOf(kind, context.env)), logFile };
   return startSupervisedProcess({ ...context, spec });
 }
 

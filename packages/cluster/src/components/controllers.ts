@@ -21,6 +21,7 @@ import {
 } from './api-client.ts';
 import { type Daemon, logLevelOf } from './component.ts';
 import { monitoringFlags, monitoringOf, readFlag } from './monitoring.ts';
+import { tuneForServer } from './v8-flags.ts';
 
 const table = {
   ...controllersOptions,
@@ -82,6 +83,7 @@ export const controllers: Daemon<typeof table> = {
       return serve(manager, { client, logger: log, election, readiness: () => manager.readiness() });
     });
   },
+  tuneProcess: tuneForServer,
 };
 
 function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud'] {

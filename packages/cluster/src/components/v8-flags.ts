@@ -14,6 +14,9 @@
  * V8 still counts them, and collects whenever they add up to a fraction of the heap's size. With large values that is
  * several times a second.
  *
+ * **Memory.** V8 sizes a heap for the machine: from Node 24 on, 128 MiB for the young generation, and up to four times the live
+ * data for the old one. A cluster has many processes, so each gets what its work needs: docs/decisions/heaps-are-sized-by-process.md.
+ *
  * **Threads.** V8 compiles and marks on its own threads, which share the processors with the members and their clients.
  * An answer must not wait for a compiler, so these threads get a lower priority. The process waits for each collection
  * of the young generation, so that collection must then not use these threads.
@@ -21,10 +24,13 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
 import { performance } from 'node:perf_hooks';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
+const v8Major = Number.parseInt(process.versions.v8, 10);
 /** Whether V8 decides by a function's runs when to optimize it. */
-const countsRuns = Number.parseInt(process.versions.v8, 10) >= 12;
+const countsRuns = v8Major >= 12;
+/** Earlier releases of Node than 24 have only TurboFan switched on. */
+const hasMaglev = v8Major >= 13;
 
 /**
  * From V8 12 on (Node 22): runs of a function before each of the two optimizing compilers takes it; V8's own are 400
@@ -32,7 +38,18 @@ const countsRuns = Number.parseInt(process.versions.v8, 10) >= 12;
  * processors from the first hundreds of writes.
  */
 const runsUntilOptimized = ['--invocation-count-for-maglev=200', '--invocation-count-for-turbofan=2000'];
+/**
+ * Kubernetes runs through thousands of functions, and TurboFan would cost more than it gains in a burst of some thousand
+ * pods. So it waits, and inlines a quarter of what it would. Maglev's code serves meanwhile.
+ */
+const frugalTurbofan = [
+  '--invocation-count-for-turbofan=10000',
+  '--max-inlined-bytecode-size=100',
+  '--max-inlined-bytecode-size-cumulative=200',
+];
 const runsOfLongBurst = '--invocation-count-for-turbofan=20000';
+/** V8's threads free a finished job only when no other waits. In a burst hundreds pile up, and the C library keeps their memory. */
+const freesJobsAtOnce = '--no-maglev-destroy-on-background';
 /** Older versions of V8 count the bytes of bytecode that were run. V8's default is 67584. */
 const bytesUntilOptimized = ['--interrupt-budget=11264'];
 /** The number of runs for which a function's types must have stayed the same. V8's default is 500. */
@@ -40,36 +57,59 @@ const runsOfSameTypes = '--minimum-invocations-after-ic-update=50';
 /** Memory may grow by this share of the heap between two collections, percent. */
 const heapGrowth = '--heap-growing-percent=300';
 
-/** Set in the `hostEnvironment`. */
-const hostVariable = 'FLOTILLA_ON_HOST';
+/** Set in the `sizedEnvironment`. */
+const clusterVariable = 'FLOTILLA_IN_CLUSTER';
 
 /** A `nice` value: about a tenth of the weight of a normal thread. */
 const compilerNiceness = 10;
 const collectsAlone = '--no-parallel-scavenge';
 
 /** Changes the flags for the rest of the process's life. V8 reads them at each decision. */
-export function tuneForServer(): void {
+function optimizeSooner(): void {
   const optimizing = countsRuns ? runsUntilOptimized : bytesUntilOptimized;
   for (const flag of [...optimizing, runsOfSameTypes]) setFlagsFromString(flag);
   if (lowerCompilers()) setFlagsFromString(collectsAlone);
 }
 
-/**
- * Like `tuneForServer`, for a scheduler. Its work comes in bursts, and the second compiler would cost more than it gains in a burst of some
- * thousand pods. So that compiler waits, from V8 13 on (Node 24): earlier releases of Node have no other optimizing compiler switched on.
- */
-export function tuneForScheduler(): void {
-  tuneForServer();
-  if (Number.parseInt(process.versions.v8, 10) >= 13) setFlagsFromString(runsOfLongBurst);
+/** For an API server or a controller manager. */
+export function tuneForServer(): void {
+  optimizeSooner();
+  if (hasMaglev) for (const flag of [...frugalTurbofan, freesJobsAtOnce]) setFlagsFromString(flag);
+  limitHeapGrowth();
 }
 
-/**
- * Like `tuneForServer`, for a process that holds a store. An API server gains nothing by rarer collections, and
- * on a host the memory is meant for pods.
- */
+/** A scheduler's work comes in bursts, so TurboFan waits. It inlines as usual, for the loops over all nodes. */
+export function tuneForScheduler(): void {
+  optimizeSooner();
+  if (hasMaglev) for (const flag of [runsOfLongBurst, freesJobsAtOnce]) setFlagsFromString(flag);
+  limitHeapGrowth();
+}
+
+/** A store on its own spends memory and compiler time for throughput. In a cluster it is one process among many. */
 export function tuneForStore(): void {
-  tuneForServer();
-  if (process.env[hostVariable] === undefined) setFlagsFromString(heapGrowth);
+  if (process.env[clusterVariable] !== undefined) return tuneForServer();
+  optimizeSooner();
+  setFlagsFromString(heapGrowth);
+}
+
+const growthPercent = { least: 30, most: 150 };
+/** A small heap would be collected all the time if it grew only by that share. */
+const busyGrowthBytes = 24 * 1024 ** 2;
+/** A process is busy if its whole heap is collected more often than this. */
+const busyPeriodMs = 60_000;
+
+/** Its callback runs after each collection of the whole heap, and needs no timer that would wake a process at rest. */
+const collections = new FinalizationRegistry((sinceMs: number) => {
+  const isBusy = performance.now() - sinceMs < busyPeriodMs;
+  limitHeapGrowth(isBusy ? busyGrowthBytes : 0);
+});
+
+/** Sets by how much the old generation may outgrow its live data, from the next collection on. */
+function limitHeapGrowth(leastBytes = busyGrowthBytes): void {
+  const wanted = (100 * leastBytes) / getHeapStatistics().used_heap_size;
+  const percent = Math.min(Math.max(growthPercent.least, wanted), growthPercent.most);
+  setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
+  collections.register({}, performance.now());
 }
 
 /**
@@ -110,13 +150,31 @@ export function tuneForControlPlane(): void {
   }, loadCheckMs).unref();
 }
 
-/**
- * The environment of a host's daemons. By default glibc gives each of V8's threads an arena, and once it has freed a large block,
- * such as a script, each arena keeps twice that size.
- */
+/** By default glibc gives each of V8's threads an arena, and once it has freed a large block, such as a script, each arena keeps twice that size. */
+const malloc = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '1048576', MALLOC_TRIM_THRESHOLD_: '1048576' };
+
+/** The environment of a host's daemons. */
 export function hostEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  const malloc = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '1048576', MALLOC_TRIM_THRESHOLD_: '1048576' };
-  return { ...malloc, ...env, [hostVariable]: '1' };
+  return { ...malloc, ...env };
+}
+
+/** Kind of daemon → the size of each half of its young generation, MiB. What a request allocates should die there. */
+const semiSpaceMebibytes: Readonly<Record<string, number>> = {
+  apiserver: 16,
+  'control-plane': 16,
+  controllers: 8,
+  brain: 4,
+  scheduler: 4,
+};
+
+/** Adds the settings that a process of the control plane reads only at its start. The user's own settings win. */
+export function sizedEnvironment(kind: string, env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const size = semiSpaceMebibytes[kind];
+  if (size === undefined) return env;
+  const sized = { ...malloc, ...env, [clusterVariable]: '1' };
+  // Before V8 13 the default is 16 MiB, and the flag would invalidate the compiled code of Node's own modules.
+  if (v8Major < 13) return sized;
+  return { ...sized, NODE_OPTIONS: `--max-semi-space-size=${size} ${env['NODE_OPTIONS'] ?? ''}`.trim() };
 }
 
 /**
