@@ -38,19 +38,6 @@ export function parseVersion(version: Version): KubeObject {
   return JSON.parse(version.bytes.toString()) as KubeObject;
 }
 
-/** The object's JSON without `metadata.managedFields`. */
-export function bytesWithoutManagedFields(version: Version): Buffer {
-  const { bytes } = version;
-  const start = bytes.indexOf(managedFieldsStart);
-  if (start < 0) return bytes;
-  const object = parseVersion(version);
-  return Buffer.from(
-    objectJson({ ...object, metadata: { ...object.metadata, managedFields: undefined } } as KubeObject),
-  );
-}
-
-const managedFieldsStart = Buffer.from('"managedFields":');
-
 const parsed = new WeakMap<Version, KubeObject>();
 
 /**

@@ -24,8 +24,9 @@ import {
   clampInteger,
 } from '@flotilla/wire';
 import { sharedFrame } from '../cache/shared-frames.ts';
-import { type Version, bytesWithoutManagedFields } from '../cache/version.ts';
+import type { Version } from '../cache/version.ts';
 import { type WatchOutput, batchMax } from '../cache/watcher.ts';
+import { withoutManagedFields } from '../cache/without-managed-fields.ts';
 import type { Fence } from '../elections/fence.ts';
 import { type Authorized, type FilteredCall, FilteredRequest } from '../filters/chain.ts';
 import { type Seat, creationsWidth } from '../flow-control/seat.ts';
@@ -395,10 +396,9 @@ function objectResponse(
 /** The option that lists and watches share. */
 type ReadMessage = Pick<flotilla.v1.ListRequest, 'omit_managed_fields'>;
 
-/** A converted object keeps its `managedFields`: the option only saves work. */
 function bytesFor(message: ReadMessage, kind: Kind, version: Version): Buffer {
-  const omits = message.omit_managed_fields && version.apiVersion === kind.apiVersion;
-  return omits ? bytesWithoutManagedFields(version) : bytesIn(kind, version);
+  const bytes = bytesIn(kind, version);
+  return message.omit_managed_fields ? withoutManagedFields(bytes) : bytes;
 }
 
 /** Each event is encoded as a response of its own: concatenated protobuf responses form one longer response. */

@@ -1,0 +1,44 @@
+/** Cuts `managedFields`, which are a third of a pod, out of an object's JSON without parsing it. */
+
+const field = Buffer.from('"managedFields":[');
+const quote = 0x22;
+const comma = 0x2c;
+const backslash = 0x5c;
+const [openingBracket, closingBracket, openingBrace, closingBrace] = [0x5b, 0x5d, 0x7b, 0x7d];
+
+/** Returns the JSON unchanged unless it is compact, and has the field in `metadata`, which is its first object. */
+export function withoutManagedFields(json: Buffer): Buffer {
+  const start = json.indexOf(field);
+  if (start < 0 || !isInMetadata(json, start)) return json;
+  const end = closingOf(json, start + field.length, json.length) + 1;
+  // One of the commas beside the field goes with it.
+  const [from, to] = json[start - 1] === comma ? [start - 1, end] : [start, json[end] === comma ? end + 1 : end];
+  const rest = Buffer.allocUnsafe(json.length - (to - from));
+  json.copy(rest, json.copy(rest, 0, 0, from), to);
+  return rest;
+}
+
+const metadataField = Buffer.from('"metadata":{');
+
+/** A template, or a custom resource anywhere, may have a field of that name too. */
+function isInMetadata(json: Buffer, position: number): boolean {
+  const content = json.indexOf(openingBrace, 1) + 1;
+  const isMetadata = json.indexOf(metadataField) + metadataField.length === content;
+  return isMetadata && closingOf(json, content, position) === position;
+}
+
+/** The position of the bracket that closes what was opened before `start`, or `limit` if it does not come before that. */
+function closingOf(json: Buffer, start: number, limit: number): number {
+  let depth = 1;
+  for (let at = start; at < limit; at++) {
+    const byte = json[at];
+    if (byte === quote) {
+      for (at++; at < limit && json[at] !== quote; at++) if (json[at] === backslash) at++;
+    } else if (byte === openingBracket || byte === openingBrace) {
+      depth++;
+    } else if ((byte === closingBracket || byte === closingBrace) && --depth === 0) {
+      return at;
+    }
+  }
+  return limit;
+}
