@@ -7,6 +7,7 @@ import {
   type Kind,
   type KubeObject,
   builtinKinds,
+  configMaps,
   customKinds,
   definitionSource,
   deletion,
@@ -355,6 +356,12 @@ t.test('many invalid labels are rejected before anything else is done with them'
   const many = Object.fromEntries(Array.from({ length: 1001 }, (_, index) => [`k${index}`, index === 0 ? '!' : '']));
   const body = objectOf('v1 Pod', { metadata: { name: 'a', labels: many } });
   t.throws(() => created(body), /^(?!.*containers).*metadata.labels: Invalid value: "!"/u);
+  const template = { metadata: { labels: many } };
+  const workload = objectOf('apps/v1 Deployment', { spec: { template } });
+  t.throws(() => created(workload), /^(?!.*selector).*spec.template.labels: Invalid value: "!"/u);
+  const stored = created(objectOf('v1 ConfigMap', {}));
+  const patch = { metadata: { labels: many }, $patch: 'unknown' };
+  t.throws(() => write(configMaps, stored, { verb: 'strategic', body: patch }), /metadata.labels: Invalid value/u);
 });
 
 t.test('a certificate request may be signed with RSA-PSS', async (t) => {

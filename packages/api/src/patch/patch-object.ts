@@ -33,6 +33,8 @@ export interface PatchRequest<T> {
   readonly contentType: string;
   readonly body: string;
   readonly fieldValidation: FieldValidation;
+  /** May reject the parsed patch before it is applied. */
+  readonly screen?: ((patch: unknown) => void) | undefined;
 }
 
 function isMergeType(value: string): value is MergeType {
@@ -71,7 +73,9 @@ export function patchObject<T extends KubeObject>(request: PatchRequest<T>): Dec
   const mediaType = contentType.split(';')[0]?.trim() ?? '';
   const accepted = patchTypesOf(type);
   if (!isMergeType(mediaType) || !accepted.includes(mediaType)) throw unsupportedMediaType(accepted);
-  const value = patched(request, mediaType, parsePatch(body));
+  const patch = parsePatch(body);
+  request.screen?.(patch);
+  const value = patched(request, mediaType, patch);
   const { object, strictProblems: unknown } = decodePatched(type, value, body);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };
   const duplicates = duplicateKeys(body).map((path) => `duplicate field ${JSON.stringify(path)}`);

@@ -29,12 +29,16 @@ export function desiredBy(request: WriteRequest, part: ServedPart, dependencies:
   return () => object;
 }
 
+/** A shorter body can't have many labels. */
+const largeBodyLength = 6000;
+
 function desiredByPatch(request: WriteRequest, { type, view, draft = view }: ServedPart): Desired {
   const { target, contentType, body, fieldValidation, force } = request;
   if (force) throw invalidOptions([forbidden('force', 'may not be specified for non-apply patch')]);
+  const screen = body.length > largeBodyLength ? (patch: unknown): void => checkManyLabels(patch, target) : undefined;
   return (stored) => {
     if (!stored) throw notFound(resourceOf(target), target.name);
-    const patched = patchObject({ type, current: draft(stored), contentType, body, fieldValidation });
+    const patched = patchObject({ type, current: draft(stored), contentType, body, fieldValidation, screen });
     return addressed(named(accepted(patched, request), request), target);
   };
 }
@@ -46,8 +50,11 @@ function named(object: KubeObject, { operation, target }: WriteRequest): KubeObj
 }
 
 /** Warns the caller about ignored fields. */
-function accepted<T extends KubeObject>({ object, strictProblems }: Decoded<T>, { warn, target }: WriteRequest): T {
-  checkManyLabels(object, target);
+function accepted<T extends KubeObject>(
+  { object, strictProblems }: Decoded<T>,
+  { warn, target, body }: WriteRequest,
+): T {
+  if (body.length > largeBodyLength) checkManyLabels(object, target);
   for (const problem of strictProblems) warn(problem);
   return object;
 }

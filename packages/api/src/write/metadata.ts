@@ -1,7 +1,7 @@
 /** The rules of metadata that all writes share: what the server sets, and what nobody may change. */
-import type { Randomness } from '@flotilla/base';
+import { type Randomness, isRecord } from '@flotilla/base';
 import type { KubeObject, NamedMeta, ObjectMeta } from '../object.ts';
-import { invalid } from '../field-error.ts';
+import { collect, invalid } from '../field-error.ts';
 import { inOrder, withMetadata } from '../object-rules.ts';
 import type { Part } from '../resource.ts';
 import { badRequest, conflict, invalidObject } from '../status.ts';
@@ -70,13 +70,23 @@ export function withDistinctOwners(object: KubeObject, writer: { warn(text: stri
   return withMetadata(object, { ownerReferences: owners.filter((_, index) => !again.has(index)) });
 }
 
-/** More labels than this are validated at once: recording their managers costs many times as much. */
+/** More labels than this are validated at once: merging them and recording their managers costs many times as much. */
 const manyLabels = 1000;
+const templatePaths = [['template'], ['spec', 'template'], ['spec', 'jobTemplate', 'spec', 'template']];
 
-/** @throws ApiError Invalid. */
-export function checkManyLabels({ metadata: { name, labels = {} } }: KubeObject, { kind }: Target): void {
-  const errors = Object.keys(labels).length > manyLabels ? validateLabels(labels, 'metadata.labels') : [];
-  if (errors.length > 0) throw invalidObject(kind, name, errors);
+/** Checks the labels of an object and of its pod template. @param value an object or a merge patch. @throws ApiError Invalid. */
+export function checkManyLabels(value: unknown, { kind, name }: Target): void {
+  const at = (path: readonly string[]): unknown =>
+    path.reduce((inner, key) => (isRecord(inner) ? inner[key] : undefined), value);
+  for (const path of [[], ...(kind.codec.isCompiled ? templatePaths : [])]) {
+    const labels = at([...path, 'metadata', 'labels']);
+    if (!isRecord(labels) || Object.keys(labels).length <= manyLabels) continue;
+    // In a patch, null removes a label, and `$patch` is a directive.
+    const keys = Object.keys(labels).filter((key) => typeof labels[key] === 'string' && !key.startsWith('$'));
+    const field = `${path.join('.') || 'metadata'}.labels`;
+    const errors = collect(keys, (key) => validateLabels({ [key]: String(labels[key]) }, field));
+    if (errors.length > 0) throw invalidObject(kind, name || (at(['metadata', 'name']) as string), errors);
+  }
 }
 
 /** The body's namespace and name must match the URL, or be omitted. @throws ApiError BadRequest. */
