@@ -13,7 +13,7 @@ import {
 } from '@flotilla/base';
 import { type CheckResult, Metrics } from '@flotilla/base/metrics';
 import { chosenControllers, unknownControllers } from './all-controllers.ts';
-import { startStandbyCaches } from './caches/standby.ts';
+import { startStandbyCaches } from './standby-caches.ts';
 import { type ControllerHealth, createHealthBoard } from './health/board.ts';
 import { healthMetrics, readinessOf } from './health/reports.ts';
 import { defaults } from './options.ts';

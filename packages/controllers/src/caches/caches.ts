@@ -1,5 +1,5 @@
 /**
- * The caches that all controllers share: one list and one watch for each resource. `standby.ts` decides when they run.
+ * The caches that all controllers share: one list and one watch for each resource. `standby-caches.ts` decides when they run.
  */
 import { type ContainerStatus, type KubeObject, type Pod, leases, pods } from '@flotilla/api';
 import {

@@ -5,9 +5,9 @@
  */
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type TaskGroup, createTaskGroup } from '@flotilla/base';
-import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { type CacheOptions, createCaches, wordOf } from './caches.ts';
-import { createEveryResource } from './every-resource.ts';
+import type { ControllerContext, ControllerDefinition } from './framework/controller.ts';
+import { type CacheOptions, createCaches, wordOf } from './caches/caches.ts';
+import { createEveryResource } from './caches/every-resource.ts';
 
 type AllCaches = Pick<ControllerContext, 'caches' | 'everyResource'>;
 
