@@ -5,7 +5,8 @@
 import { atTurnEnd } from '@flotilla/base';
 import { type Transport, type Write, writeAlone } from './transport.ts';
 
-const writesMax = 100;
+/** Larger batches save little. They outlive the server's young generation, and let one stage of a rollout crowd out the later ones. */
+const writesMax = 32;
 /** The calls in flight for each lane. While the server works on one call, the next one is in transit. */
 const callsMax = 2;
 
