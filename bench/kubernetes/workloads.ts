@@ -96,7 +96,7 @@ export function podTemplateOf(name: string): PodTemplateSpec & { spec: object } 
   const resources = { requests: { cpu: '10m', memory: '10Mi' } };
   return {
     metadata: { labels: { app: name } },
-    spec: { containers: [{ name: 'main', image: 'registry.k8s.io/pause:3.10', resources }] },
+    spec: { containers: [{ name: 'main', image: 'registry.example/pause:3.10', resources }] },
   };
 }
 
