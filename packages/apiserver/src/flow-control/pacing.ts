@@ -24,6 +24,21 @@ const handshakes = new Map<number, (() => void)[]>();
 let isScheduled = false;
 let hasAccepted = false;
 
+let turnEnd: Promise<void> | undefined;
+
+/**
+ * Resolves at the end of the turn, for all of its requests at once. Each `await` then lets the others take the same step, so the
+ * processor finds that step's code in its caches. A write runs through far more code than they hold.
+ */
+export function inLockstep(): Promise<void> {
+  return (turnEnd ??= new Promise((resolve) => {
+    atTurnEnd(() => {
+      turnEnd = undefined;
+      resolve();
+    });
+  }));
+}
+
 /** Resolves when a node's request may begin. */
 export function paceNodeRequest(): Promise<void> {
   return new Promise((resolve) => {
