@@ -56,18 +56,18 @@ t.test('creations of one turn share a call, and each has its own outcome', async
 
 t.test('what comes while two calls are under way waits, and goes together', async (t) => {
   const { calls, create } = held();
-  const made = Array.from({ length: 250 }, (_, i) => create(`first-${i}`));
+  const made = Array.from({ length: 80 }, (_, i) => create(`first-${i}`));
   await turn();
   t.strictSame(
     calls.map(({ names }) => names.length),
-    [100, 100],
+    [32, 32],
   );
   made.push(create('late'));
   await turn();
   t.equal(calls.length, 2);
   calls[1]?.answer();
   await turn();
-  t.equal(calls[2]?.names.length, 51);
+  t.equal(calls[2]?.names.length, 17);
   for (const { answer } of calls) answer();
   t.equal((await Promise.all(made)).at(-1), 'made late');
 });
