@@ -13,6 +13,7 @@ import {
   deletion,
   isConflict,
   objectWrite,
+  secrets,
 } from '@flotilla/api';
 
 const patchTypes = {
@@ -350,6 +351,11 @@ t.test('a pod that is deleted at once is returned as marked', async (t) => {
     type: 'delete',
     object: { metadata: { deletionTimestamp: '1970-01-01T00:00:00Z', deletionGracePeriodSeconds: 0, generation: 2 } },
   });
+});
+
+t.test('an apply must give bytes as a string', async (t) => {
+  const body = objectOf('v1 Secret', { data: { a: [] } });
+  t.throws(() => write(secrets, created(objectOf('v1 Secret', {})), { verb: 'apply', body }), /expected string/u);
 });
 
 t.test('many invalid labels are rejected before anything else is done with them', async (t) => {

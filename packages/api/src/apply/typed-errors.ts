@@ -126,6 +126,7 @@ function scalarErrors({ type }: Schema, value: unknown): readonly TypedError[] {
   const goType = typeof value === 'boolean' ? 'bool' : Array.isArray(value) ? '[]interface {}' : typeof value;
   switch (type) {
     case 'string':
+    case 'bytes':
       return typeof value === 'string'
         ? []
         : wrong(`expected string, got &value.valueUnstructured{Value:${sourceText(value)}}`);

@@ -174,13 +174,17 @@ export function reviewHandlers({ authenticator, authorizer, clock }: ReviewOptio
     };
   };
 
-  const tokenStatus = async ({ spec }: TokenReview, { signal }: RequestContext): Promise<TokenReview['status']> => {
+  const tokenStatus = async (
+    { spec, status }: TokenReview,
+    { signal }: RequestContext,
+  ): Promise<TokenReview['status']> => {
     const { token, audiences = [] } = spec;
     if (token === '') throw badRequest('token is required for TokenReview in authentication');
     const asked = audiences.length > 0 ? audiences : authenticator.audiences;
     const verdict = await authenticator.review({ token, audiences: asked, signal });
-    if (verdict.type === 'rejected') return { user: {}, error: verdict.why };
-    return { authenticated: true, user: userInfo(verdict.user), audiences: verdict.audiences };
+    // As in Kubernetes, the parts of a sent status that the verdict does not set are echoed.
+    if (verdict.type === 'rejected') return { user: {}, ...status, authenticated: undefined, error: verdict.why };
+    return { ...status, authenticated: true, user: userInfo(verdict.user), audiences: verdict.audiences };
   };
 
   return {

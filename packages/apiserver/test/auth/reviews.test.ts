@@ -69,6 +69,10 @@ t.test('a token tells whose it is', async (t) => {
     (await client.create('/apis/authentication.k8s.io/v1/tokenreviews', { spec: { token } })).json.status;
   t.match(await ask('secret'), { authenticated: true, user: { username: 'jane' } });
   t.notMatch(await ask('wrong'), { authenticated: true });
+  const claimed = { spec: { token: 'wrong' }, status: { authenticated: true, user: { groups: ['a'] } } };
+  const { status } = (await client.create('/apis/authentication.k8s.io/v1/tokenreviews', claimed)).json;
+  t.match(status, { user: { groups: ['a'] } });
+  t.notMatch(status, { authenticated: true });
 });
 
 t.test('who may ask within a namespace learns about that namespace alone', async (t) => {
