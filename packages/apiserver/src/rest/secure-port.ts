@@ -78,6 +78,8 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
   server.on('secureConnection', (socket: TLSSocket) => {
     options.onConnection(socket);
     if (socket.authorized) connections.trust(socket);
+    // A failed verification leaves an error in OpenSSL's queue, which would fail the next read. This call clears the queue.
+    else socket.getPeerCertificate();
     socket.on('error', (error) => options.logger.debug('a connection failed', { error: messageOf(error) }));
     if (socket.alpnProtocol !== 'h2') for (const listener of http1) listener.call(server, socket);
     else options.http2.accept(socket);
