@@ -150,7 +150,7 @@ export function tuneForControlPlane(): void {
   }, loadCheckMs).unref();
 }
 
-/** By default glibc gives each of V8's threads an arena, and once it has freed a large block, such as a script, each arena keeps twice that size. */
+/** glibc gives each of V8's threads an arena, and once it has freed a large block, such as a script, each arena keeps twice that size. */
 const malloc = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '1048576', MALLOC_TRIM_THRESHOLD_: '1048576' };
 
 /** The environment of a host's daemons. */
