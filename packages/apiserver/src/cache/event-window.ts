@@ -4,6 +4,7 @@
  */
 import type { Clock } from '@flotilla/base';
 import type { CacheEvent } from './cache-event.ts';
+import { sizeOfVersion } from './packed-version.ts';
 
 export interface WindowLimits {
   /** The most events that are kept. */
@@ -31,7 +32,7 @@ interface Entry {
 
 /** An event holds on to the previous version. The newest version is in the cache anyway, so it is not counted. */
 function bytesOf({ previous }: CacheEvent): number {
-  return previous?.bytes.length ?? 0;
+  return previous ? sizeOfVersion(previous) : 0;
 }
 
 /** @param start the revision of the list that the window follows. */

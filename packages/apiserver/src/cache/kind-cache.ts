@@ -10,13 +10,14 @@
  *
  * Invariants: `objects` is the store's state of the prefix at `revision`; the window holds every event after its start.
  */
-import { type Clock, type Logger, messageOf, unlessAborted } from '@flotilla/base';
+import { type Clock, type Logger, type BoundedMap, createBoundedMap, messageOf, unlessAborted } from '@flotilla/base';
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
 import { CacheEvent, type Selects, type WatchItem } from './cache-event.ts';
 import type { WindowLimits } from './event-window.ts';
 import { type IndexedValues, IndexedWatchers, MultiMap, nodeNameField } from './indexes.ts';
+import { createPacker } from './packed-version.ts';
 import { RecentEvents } from './recent-events.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import { type StoreChange, type StoreWatch, type Subscriber, keyOf } from './store-watch.ts';
@@ -68,6 +69,9 @@ export class KindCache implements Subscriber {
   readonly #unreadable = new Set<string>();
   /** The objects that this server is writing, by key, until the store reports a change there. */
   readonly #drafts = new Map<string, Draft>();
+  /** The keys that were written last. The versions of all others are packed. */
+  readonly #recentKeys: BoundedMap<string, Pick<Version, 'key' | 'revision'>>;
+  readonly #pack = createPacker();
   #keys = new SortedKeys();
   #byNode = new MultiMap<Version>();
   #loadRevision = 0;
@@ -79,6 +83,7 @@ export class KindCache implements Subscriber {
   constructor(options: KindCacheOptions) {
     this.#options = options;
     const { client, clock, logger, resource, window } = options;
+    this.#recentKeys = createBoundedMap(window.capacity, (written) => this.#packPresent(written));
     this.#recent = new RecentEvents({
       client,
       clock,
@@ -275,7 +280,7 @@ export class KindCache implements Subscriber {
   }
 
   async #read(): Promise<{ objects: Map<string, Version>; revision: number }> {
-    const { client, resource } = this.#options;
+    const { client, resource, window } = this.#options;
     const { rangeEnd } = prefixRange(resource.storagePrefix);
     const objects = new Map<string, Version>();
     let revision = 0;
@@ -285,7 +290,7 @@ export class KindCache implements Subscriber {
       if (revision === 0) revision = page.header.revision;
       for (const kv of page.kvs) {
         const version = this.#presentVersion(kv);
-        if (version) objects.set(version.key, version);
+        if (version) objects.set(version.key, objects.size < window.capacity ? version : this.#pack(version));
       }
       const last = page.kvs.at(-1);
       if (!page.more || !last) return { objects, revision };
@@ -313,6 +318,15 @@ export class KindCache implements Subscriber {
     }
   }
 
+  #packPresent({ key, revision }: Pick<Version, 'key' | 'revision'>): void {
+    const version = this.#objects.get(key);
+    if (version?.revision !== revision) return;
+    const packed = this.#pack(version);
+    this.#objects.set(key, packed);
+    this.#byNode.delete(nodeNameField(version), version);
+    this.#byNode.add(nodeNameField(packed), packed);
+  }
+
   #apply({ type, key, revision, kv }: StoreChange): void {
     if (revision <= this.#loadRevision) return;
     const previous = this.#objects.get(key);
@@ -325,6 +339,7 @@ export class KindCache implements Subscriber {
       this.#byNode.add(nodeNameField(current), current);
       if (!previous) this.#keys.add(key);
       this.#objects.set(key, current);
+      this.#recentKeys.set(key, { key, revision });
     } else {
       this.#objects.delete(key);
       this.#keys.delete(key);

@@ -12,7 +12,7 @@ export interface Version {
   readonly revision: number;
   /** The API version of `bytes`. */
   readonly apiVersion: string;
-  /** The object's JSON, resourceVersion included. */
+  /** The object's JSON, resourceVersion included. A packed version makes it anew for each read. */
   readonly bytes: Buffer;
   readonly labels: Readonly<Record<string, string>>;
   /** Values of the field labels that selectors of this kind may name. */

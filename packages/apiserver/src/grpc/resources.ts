@@ -23,6 +23,7 @@ import {
   type resourcesService,
   clampInteger,
 } from '@flotilla/wire';
+import { sizeOfVersion } from '../cache/packed-version.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
 import type { Version } from '../cache/version.ts';
 import { type WatchOutput, batchMax } from '../cache/watcher.ts';
@@ -186,7 +187,7 @@ async function list(
   };
   const page = await dispatch.list(target, options, call);
   call.audited?.answered(() => listObject(target.kind, page));
-  const bytes = page.versions.reduce((sum, version) => sum + version.bytes.length, 0);
+  const bytes = page.versions.reduce((sum, version) => sum + sizeOfVersion(version), 0);
   call.seat?.hold(bytes);
   return {
     bytes,

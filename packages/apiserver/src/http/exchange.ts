@@ -17,8 +17,13 @@ export interface Exchange extends Requester {
 
 export type Headers = Readonly<Record<string, string | readonly string[]>>;
 
-/** A body in parts is made of bytes that are in memory anyway, such as those of cached objects. */
-export type Body = Buffer | string | readonly Buffer[];
+/** A body that is made from cached objects while it is sent, so it takes no memory of its own. */
+export interface Parts {
+  readonly size: number;
+  parts(): Iterable<Buffer>;
+}
+
+export type Body = Buffer | string | Parts;
 
 /** A whole answer. */
 export interface Answer {

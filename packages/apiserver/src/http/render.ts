@@ -1,6 +1,7 @@
 /** Objects, lists and watch events as bytes, in the shape and the encoding that were negotiated. */
 import { type IncludeObject, type Kind, type KubeObject, type ListMeta, servedColumns, tableOf } from '@flotilla/api';
 import type { WatchItem } from '../cache/cache-event.ts';
+import { sizeOfVersion } from '../cache/packed-version.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
 import { type Version, parseVersion } from '../cache/version.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
@@ -39,13 +40,22 @@ export function renderList(rendering: Rendering, list: ListResult): Body {
   }
   const type = { kind: kind.listKind, apiVersion: kind.apiVersion };
   const head = JSON.stringify({ ...type, metadata });
-  const parts: Buffer[] = [Buffer.from(`${head.slice(0, -1)},"items":[`)];
-  for (const version of list.versions) {
-    if (parts.length > 1) parts.push(comma);
-    parts.push(bytesIn(kind, version));
-  }
-  parts.push(listEnd);
-  return parts;
+  const start = Buffer.from(`${head.slice(0, -1)},"items":[`);
+  const { versions } = list;
+  const sizeIn = (version: Version): number =>
+    version.apiVersion === kind.apiVersion ? sizeOfVersion(version) : bytesIn(kind, version).length;
+  const commas = Math.max(0, versions.length - 1);
+  return {
+    size: versions.reduce((sum, version) => sum + sizeIn(version), start.length + commas + listEnd.length),
+    *parts() {
+      yield start;
+      for (const [index, version] of versions.entries()) {
+        if (index > 0) yield comma;
+        yield bytesIn(kind, version);
+      }
+      yield listEnd;
+    },
+  };
 }
 
 /** A list of objects of the rendering's kind. */

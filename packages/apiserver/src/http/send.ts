@@ -2,8 +2,10 @@
  * Sends answers in pieces, as fast as the client reads them, so that a socket buffers only one piece. A client that
  * reads nothing for a while is disconnected.
  */
-import { promisify } from 'node:util';
-import { gzip } from 'node:zlib';
+import { buffer } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { createGzip } from 'node:zlib';
 import type { Clock } from '@flotilla/base';
 import type { HttpRequest, HttpResponse } from '@flotilla/wire';
 import type { Answer, Body, Headers, StreamAnswer } from './exchange.ts';
@@ -27,7 +29,9 @@ export async function sendWhole(
   const taken = waiter(response, clock);
   let last: Buffer | string | undefined;
   for (const piece of request.method === 'HEAD' || code === 304 ? [] : piecesOf(body)) {
-    if (last !== undefined && !response.write(last)) await taken('drain');
+    // A client that reads as fast as the pieces are made must not have the event loop to itself.
+    if (last !== undefined) await (response.write(last) ? nextTurn() : taken('drain').then(() => nextTurn()));
+    if (response.destroyed) return;
     last = piece;
   }
   // Pass the last piece to `end`: a separate `end` would cost another write.
@@ -64,27 +68,24 @@ function writeTogether(response: HttpResponse, pieces: readonly Buffer[]): boole
 
 /** Bytes that are kept for this answer alone, until it has left. */
 export function ownBytes(body: Body): number {
-  return Array.isArray(body) ? 0 : sizeOf(body);
+  return isWhole(body) ? sizeOf(body) : 0;
+}
+
+function isWhole(body: Body): body is Buffer | string {
+  return typeof body === 'string' || Buffer.isBuffer(body);
 }
 
 export function sizeOf(body: Body): number {
-  if (typeof body === 'string' || Buffer.isBuffer(body)) return Buffer.byteLength(body);
-  return body.reduce((sum, { length }) => sum + length, 0);
+  return isWhole(body) ? Buffer.byteLength(body) : body.size;
 }
 
-export function bytesOf(body: Body): Buffer {
-  const parts = partsOf(body);
-  return parts.length === 1 && parts[0] ? parts[0] : Buffer.concat(parts);
-}
-
-function partsOf(body: Body): readonly Buffer[] {
+function partsOf(body: Body): Iterable<Buffer> {
   if (typeof body === 'string') return [Buffer.from(body)];
-  return Buffer.isBuffer(body) ? [body] : body;
+  return Buffer.isBuffer(body) ? [body] : body.parts();
 }
 
 function piecesOf(body: Body): Iterable<Buffer | string> {
-  const isOnePiece = (typeof body === 'string' || Buffer.isBuffer(body)) && body.length < pieceBytes;
-  if (!isOnePiece) return slicesOf(body);
+  if (!isWhole(body) || body.length >= pieceBytes) return slicesOf(body);
   return body.length === 0 ? [] : [body];
 }
 
@@ -133,7 +134,6 @@ function waiter(response: HttpResponse, clock: Clock): (event: 'drain' | 'finish
 
 /** Below this, it is not worth the time. */
 const minBytes = 128 * 1024;
-const compress = promisify(gzip);
 
 /** Compresses large answers for clients that accept it, as kube-apiserver does. */
 export function compressed({ headers }: HttpRequest, answer: Answer): Answer | Promise<Answer> {
@@ -142,7 +142,7 @@ export function compressed({ headers }: HttpRequest, answer: Answer): Answer | P
 }
 
 async function gzipped(answer: Answer): Promise<Answer> {
-  const body = await compress(bytesOf(answer.body), { level: 1 });
+  const body = await pipeline(slicesOf(answer.body), createGzip({ level: 1, chunkSize: pieceBytes }), buffer);
   const vary = [answer.headers['vary'] ?? [], 'Accept-Encoding'].flat().join(', ');
   return { ...answer, headers: { ...answer.headers, 'content-encoding': 'gzip', vary }, body };
 }

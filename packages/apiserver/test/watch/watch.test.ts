@@ -185,3 +185,24 @@ t.test("a node's lists and watches follow its own pods, from their binding to th
   t.strictSame(await listed(ofNode('here')), ['on-a']);
   t.strictSame((await take(stream, 3)).map(said), ['ADDED on-a', 'MODIFIED on-a', 'DELETED on-z']);
 });
+
+t.test('objects that the cache has packed are read, listed, changed and deleted like any other', async (t) => {
+  const created: Json[] = [];
+  for (let index = 100; index < 160; index++) {
+    const { metadata, spec } = pod(`packed-${index}`) as Record<string, object>;
+    const body = { metadata: { ...metadata, labels: { packed: 'yes' } }, spec: { ...spec, nodeName: 'packed' } };
+    created.push((await client.create(pods, body)).json);
+  }
+  for (const query of ['labelSelector=packed', 'fieldSelector=spec.nodeName%3Dpacked'])
+    t.same((await client.get(`${pods}?${query}`)).json.items, created, query);
+  t.same((await client.get(`${pods}/packed-101`)).json, created[1]);
+  const stream = client.watch(`${pods}?watch=1&resourceVersion=${created.at(-1)?.metadata.resourceVersion}`);
+  await client.patch(`${pods}/packed-101`, { metadata: { labels: { a: 'b' } } });
+  await client.remove(`${pods}/packed-102?gracePeriodSeconds=0`);
+  t.match(await take(stream, 2), [
+    { type: 'MODIFIED', object: { spec: created[1]?.spec } },
+    { object: { spec: created[2]?.spec } },
+  ]);
+  stream.stop();
+  t.equal((await client.get(`${pods}?fieldSelector=spec.nodeName%3Dpacked`)).json.items.length, 59);
+});
