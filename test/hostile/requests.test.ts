@@ -84,7 +84,7 @@ t.test('calls that are no calls are refused with the status for it', async (t) =
   const session = await openSession(victim.clientPort);
   t.teardown(() => session.destroy());
   const put = '/etcdserverpb.KV/Put';
-  const call = callRaw.bind(undefined, session);
+  const call = (raw: Parameters<typeof callRaw>[1]) => callRaw(session, { patienceMs: 10_000, ...raw });
   t.match(await call({ path: '/etcdserverpb.KV/Nothing', body: framed(Buffer.alloc(0)) }), { grpcStatus: 12 });
   t.match(await call({ path: '/nobody', body: Buffer.alloc(0) }), { grpcStatus: 12 });
   t.match(await call({ path: put, body: framed(Buffer.alloc(0)) }), {
@@ -92,14 +92,12 @@ t.test('calls that are no calls are refused with the status for it', async (t) =
     message: 'etcdserver: key is not provided',
   });
   const large = Buffer.alloc(maxRequestBytes + 600 * 1024, 'x');
-  t.match(await call({ path: put, body: framed(large), patienceMs: 10_000 }), { grpcStatus: 8 });
-  t.match(await call({ path: put, body: framed(Buffer.alloc(10), 2 ** 32 - 1), patienceMs: 10_000 }), {
-    grpcStatus: 8,
-  });
+  t.match(await call({ path: put, body: framed(large) }), { grpcStatus: 8 });
+  t.match(await call({ path: put, body: framed(Buffer.alloc(10), 2 ** 32 - 1) }), { grpcStatus: 8 });
   const text = await call({ path: put, body: framed(Buffer.alloc(0)), headers: { 'content-type': 'text/plain' } });
   t.equal(text.httpStatus, 415);
   const randomness = seededRandomness(seed);
-  for (const path of healthPaths) await call({ path, body: framed(forgeBytes(() => randomness.next())) });
+  for (const path of healthPaths) await callRaw(session, { path, body: framed(forgeBytes(() => randomness.next())) });
   await victim.probe();
   t.strictSame(victim.bugs(), []);
 });
