@@ -120,8 +120,9 @@ t.test('a burst is written in batches, with pauses that follow how long the serv
   const pass = async (ms: number): Promise<void> => {
     for (let passed = 0; passed < ms; passed += 10) await clock.advance(10).then(() => yieldTurn());
   };
-  await pass(400);
-  t.same(sizes, [100]);
-  await pass(9000);
-  t.same(sizes, Array(15).fill(100));
+  const callsOfBatch = [32, 32, 32, 4];
+  await pass(900);
+  t.same(sizes, callsOfBatch);
+  await pass(18_000);
+  t.same(sizes, Array(15).fill(callsOfBatch).flat());
 });

@@ -65,7 +65,7 @@ t.test('a certificate of another authority is refused, over REST and gRPC', asyn
   t.match({ code, json }, { code: 401, json: { reason: 'Unauthorized' } });
   const grpc = grpcClient(cluster, foreign);
   const ref = { group: '', version: 'v1', resource: 'configmaps' };
-  await t.rejects(grpc.resources.List({ ref }, { timeoutMs: 60_000 }), { name: 'RpcError', status: 14 });
+  await t.rejects(grpc.resources.List({ ref }, { timeoutMs: 60_000 }), { name: 'RpcError', status: 16 });
   grpc.close();
 });
 

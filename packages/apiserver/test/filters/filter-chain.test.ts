@@ -185,7 +185,7 @@ t.test("label values are kube-apiserver's, and none is the client's choice", asy
   await client.send('/api/v1/configmaps');
   await client.send('/readyz/etcd');
   for (const method of ['PURGE', 'MKCOL']) await client.send(`/${method}`, { method });
-  const page = await server.metrics.text();
+  const { text: page } = await client.send('/metrics');
   t.strictSame(seriesOf(page, 'apiserver_request_total'), [
     'APPLY v1 configmaps resource apiserver All 201: 1',
     'GET /readyz 200: 1',
