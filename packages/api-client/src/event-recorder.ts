@@ -95,7 +95,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
   const closing = new AbortController();
   const call = { signal: closing.signal, metadataOnly: true };
   /** Aborted while somebody waits for the events. */
-  let patience = new AbortController();
+  let flushing = new AbortController();
   let writing: Promise<void> | undefined;
 
   const write = async (series: Series, update: Update): Promise<void> => {
@@ -127,7 +127,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
       const startMs = clock.monotonicMs();
       await Promise.all(batch.map(writeOrDrop));
       const pauseMs = Math.min(pausePerWrite * (clock.monotonicMs() - startMs), pauseMaxMs);
-      if (batch.length > 1 && pauseMs > 0) await sleep(clock, pauseMs, patience.signal);
+      if (batch.length > 1 && pauseMs > 0) await sleep(clock, pauseMs, flushing.signal);
     }
     writing = undefined;
   };
@@ -153,13 +153,13 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
       writing ??= drain();
     },
     async flush() {
-      patience.abort();
+      flushing.abort();
       await writing;
-      if (!closing.signal.aborted) patience = new AbortController();
+      if (!closing.signal.aborted) flushing = new AbortController();
     },
     close() {
       closing.abort();
-      patience.abort();
+      flushing.abort();
       waiting.clear();
     },
   };
