@@ -18,6 +18,11 @@ export const proxyOptions = {
     default: false,
     help: 'Serve LoadBalancer Services at --nodeport-addresses; the controller manager needs this flag too',
   },
+  'cluster-only': {
+    kind: 'boolean',
+    default: false,
+    help: 'Leave load balancers and node ports to another proxy of this machine',
+  },
   'probe-nodes': {
     kind: 'boolean',
     default: false,

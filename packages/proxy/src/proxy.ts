@@ -28,6 +28,7 @@ import { nftablesDataplane, nftablesProblem, usableFamilies } from './nftables/d
 import type { ProxyMode } from './options.ts';
 import { keepPolicies } from './policy/policies.ts';
 import { createPortClashes } from './port-clashes.ts';
+import { keepServedStatus } from './served-status.ts';
 import { withLocalDns } from './table/local-dns.ts';
 import { type Route, type RouteTable, placeText } from './table/route.ts';
 import { serviceTable } from './table/service-table.ts';
@@ -45,9 +46,11 @@ export interface ProxyOptions {
   readonly clusterRanges?: readonly string[];
   /**
    * Makes this a host-side proxy outside the cluster network: it reaches pods through this access, and serves only load
-   * balancers, node ports and host ports.
+   * balancers, node ports and host ports. It reports in each Service's conditions where it serves it.
    */
   readonly clusterNetwork?: NetworkAccess;
+  /** Whether load balancers and node ports are left to a host-side proxy. Default: false. */
+  readonly clusterOnly?: boolean;
   /** The nodes whose pods' host ports are served. Default: `nodeName`. */
   readonly hostPortNodes?: readonly string[];
   /** Whether `nodePortAddresses` serve the built-in load balancers. Default: false. */
@@ -84,12 +87,24 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const group = createTaskGroup();
   const events = createEventRecorder({ client, component: 'proxy', host: nodeName, clock, logger });
   const notices: RouteNotices = {
-    moved({ owner, protocol, host, port }, substitute) {
+    bound(route, substitute) {
+      const { owner, protocol, host, port } = route;
+      served?.note(route, substitute);
+      if (substitute === port) return;
       const place = placeText({ host, port: substitute });
       const message = `this user can't bind port ${port} on ${host}: use ${protocol} ${place}`;
       events.record(subjectOf(owner), { type: 'Normal', reason: 'ServedAtOtherPort', message });
     },
-    denied({ owner, host, port }, { reason, message }) {
+    taken(route) {
+      // The proxies of nodes that share a machine stand by for each other.
+      if (!isOutside) return;
+      const port = route.substitutePort === undefined ? 'the port' : `the port (without root: ${route.substitutePort})`;
+      const message = `another program or cluster of this machine uses ${port}; stop it, or choose another port`;
+      notices.denied(route, { reason: 'PortInUse', message });
+    },
+    denied(route, { reason, message }) {
+      const { owner, host, port } = route;
+      served?.note(route, { reason, message });
       logger.warn('failed to open a Service port', { owner: owner.metadata.name, host, port, reason: message });
       events.record(subjectOf(owner), { type: 'Warning', reason, message: `${placeText({ host, port })}: ${message}` });
     },
@@ -108,6 +123,9 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     slices: createInformer(client, endpointSlices, common),
     nodes: createInformer(client, nodes, { ...common, fieldSelector: `metadata.name=${nodeName}` }),
   };
+  const served = isOutside
+    ? keepServedStatus(group, { ...common, client, informer: informers.services, nodePortAddresses })
+    : undefined;
   const podsByNode = (options.hostPortNodes ?? [nodeName]).map((name) =>
     createInformer(client, pods, { ...common, fieldSelector: `spec.nodeName=${name}` }),
   );
@@ -141,6 +159,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       nodePortAddresses,
       node: isOutside ? undefined : { name: nodeName, zone: node?.metadata.labels?.[zoneLabel] },
       clusterAddresses: !isOutside,
+      clusterOnly: options.clusterOnly,
       nodeLoadBalancers,
       suspects: suspects?.current(),
       onClash,
@@ -150,6 +169,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     const succeeded = metrics?.beginSync();
     let table = currentTable();
     while (clashes && (await clashes.learn(table))) table = currentTable();
+    served?.follow(table);
     try {
       await dataplane.apply(clashes?.without(table) ?? table);
       succeeded?.();

@@ -18,8 +18,10 @@ export interface Dataplane {
 /** Reports problems of routes, for events that users see. */
 export interface RouteNotices {
   denied(route: Route, denial: Denial): void;
-  /** Called when the route is served at another port. */
-  moved(route: Route, port: number): void;
+  /** Called when a socket listens for the route: at its port, or at the substitute. */
+  bound(route: Route, port: number): void;
+  /** Called when another socket has the route's port. It may be that of another proxy of the cluster. */
+  taken(route: Route): void;
 }
 
 /**

@@ -33,6 +33,8 @@ export interface ServiceTableInput {
   readonly node?: NodePlace | undefined;
   /** Whether Services are also served at their cluster IPs; a proxy outside the cluster network omits those. Default: true. */
   readonly clusterAddresses?: boolean;
+  /** Whether load balancers and node ports are left out. Default: false. */
+  readonly clusterOnly?: boolean | undefined;
   /** Whether the node's addresses serve the ports that the built-in load balancers have in their status. Default: false. */
   readonly nodeLoadBalancers?: boolean;
   /** Names and addresses of nodes that do not answer. Their endpoints are used only if a Service has no others. */
@@ -53,7 +55,7 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
     if (others) others.push(slice);
     else slicesOf.set(key, [slice]);
   }
-  const node = `${input.node?.name} ${input.node?.zone} ${input.clusterAddresses ?? true} ${[...(input.suspects ?? [])].join()}`;
+  const node = `${input.node?.name} ${input.node?.zone} ${input.clusterAddresses ?? true} ${input.clusterOnly} ${[...(input.suspects ?? [])].join()}`;
   const routes = new Map<string, Route>();
   const decide = (key: string, winner: Route, loser: Route | undefined): void => {
     routes.set(key, winner);
@@ -137,7 +139,14 @@ interface PortInput {
 }
 
 function routesOf(
-  { nodePortAddresses, node, clusterAddresses = true, nodeLoadBalancers = false, suspects }: ServiceTableInput,
+  {
+    nodePortAddresses,
+    node,
+    clusterAddresses = true,
+    clusterOnly,
+    nodeLoadBalancers = false,
+    suspects,
+  }: ServiceTableInput,
   { service, port, slices, family }: PortInput,
 ): Route[] {
   const { metadata, spec, status } = service;
@@ -176,12 +185,13 @@ function routesOf(
     for (const host of addressesOf(service).filter(isServed))
       routes.push({ ...inside, protocol: 'ANY', host, port: 0, endpoints });
   }
-  if (hasNodePorts(spec) && port.nodePort) {
-    for (const host of nodePortAddresses.filter(isServed)) routes.push({ ...outside, host, port: port.nodePort });
-  }
   if (clusterAddresses) {
     for (const host of externalIPs.filter(isServed))
       routes.push({ ...outside, host, port: port.port, isSelfChosen: true });
+  }
+  if (clusterOnly === true) return routes;
+  if (hasNodePorts(spec) && port.nodePort) {
+    for (const host of nodePortAddresses.filter(isServed)) routes.push({ ...outside, host, port: port.nodePort });
   }
   for (const { ip, ipMode } of status?.loadBalancer?.ingress ?? []) {
     // A load balancer in mode Proxy reaches the service by its node ports.

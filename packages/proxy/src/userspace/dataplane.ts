@@ -52,6 +52,7 @@ export function userspaceDataplane({ notices, ...options }: UserspaceOptions): D
   return {
     apply(table) {
       for (const [key, forwarder] of forwarders) if (!table.has(key)) retire(key, forwarder);
+      for (const key of refused) if (!table.has(key)) refused.delete(key);
       for (const [key, route] of table) {
         const known = forwarders.get(key);
         if (known) known.update(route);

@@ -37,15 +37,16 @@ export interface ForwarderContext extends RouteNotices {
 export async function listenOrMove(
   route: Route,
   listen: (port: number) => Promise<void>,
-  { moved }: RouteNotices,
+  { bound }: RouteNotices,
 ): Promise<void> {
   const { port, substitutePort } = route;
   try {
     await listen(port);
+    bound(route, port);
   } catch (error) {
     if (codeOf(error) !== 'EACCES' || substitutePort === undefined) throw error;
     await listen(substitutePort);
-    moved(route, substitutePort);
+    bound(route, substitutePort);
   }
 }
 

@@ -14,6 +14,8 @@ export interface PortHolderOptions {
   bind(): Promise<void>;
   /** Called when the port is unavailable for a reason that waiting will not fix. */
   denied(denial: Denial): void;
+  /** Called once, when the port is first found in use. */
+  taken?(): void;
 }
 
 export interface PortHolder {
@@ -33,11 +35,12 @@ const guardedRetryMs = 10_000;
 /** A port that is denied may be allowed later: soon if the route for its address is on the way, else by an operator. */
 const deniedRetryMs = { first: 250, max: 10_000 } as const;
 
-export function holdPort({ clock, portName, bind, denied }: PortHolderOptions): PortHolder {
+export function holdPort({ clock, portName, bind, denied, taken }: PortHolderOptions): PortHolder {
   /** Our own guard while we hold the port; otherwise our watch on the holder's guard. */
   let guard: PortGuard | undefined;
   let timer: Timer | undefined;
   let closed = false;
+  let wasTaken = false;
   let deniedDelayMs: number = deniedRetryMs.first;
   let settle: () => void = () => undefined;
   const bound = new Promise<void>((resolve) => {
@@ -66,6 +69,8 @@ export function holdPort({ clock, portName, bind, denied }: PortHolderOptions): 
     timer = clock.after(delayMs, attempt);
   };
   const standBy = (): void => {
+    if (!wasTaken) taken?.();
+    wasTaken = true;
     attemptAfter(standbyMs);
     guard = watchGuard(portName, { guarded: () => attemptAfter(guardedRetryMs), gone: attempt });
   };
@@ -94,7 +99,7 @@ function denialOf(error: unknown): Denial {
       return {
         reason: 'AddressNotAvailable',
         message:
-          'the cluster IP is not a local address; without root, Services need a CIDR in 127.0.0.0/8, ' +
+          'this is not a local address; without root, Services need a CIDR in 127.0.0.0/8, ' +
           'and macOS needs "sudo ifconfig lo0 alias ADDRESS" for each',
       };
     default:

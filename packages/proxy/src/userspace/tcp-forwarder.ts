@@ -67,6 +67,7 @@ export function createTcpForwarder(initial: Route, context: ForwarderContext): F
     portName: `tcp/${initial.host}:${initial.port}`,
     bind: () => listenOrMove(route, (port) => listen(server, { host: route.host, port }), context),
     denied: (denial) => context.denied(route, denial),
+    taken: () => context.taken(route),
   });
   const shutDown = async (): Promise<void> => {
     await holder.close();

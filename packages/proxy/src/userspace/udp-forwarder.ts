@@ -100,6 +100,7 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
     portName: `udp/${initial.host}:${initial.port}`,
     bind: () => listenOrMove(route, listen, context),
     denied: (denial) => context.denied(route, denial),
+    taken: () => context.taken(route),
   });
   const shutDown = async (): Promise<void> => {
     await holder.close();

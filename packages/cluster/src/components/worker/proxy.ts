@@ -31,6 +31,7 @@ export const proxy: Daemon<typeof table> = {
           nodePortAddresses: flags['nodeport-addresses'],
           clusterRanges: flags['cluster-cidr'],
           nodeLoadBalancers: flags['node-load-balancers'],
+          clusterOnly: flags['cluster-only'],
           localDns: flags['local-dns'],
           suspects,
           metrics,
