@@ -1,8 +1,8 @@
 /** The `local` cloud provider, for a cluster whose nodes all run on this machine. The nodes set their own routes. */
-import { hostname, machine } from 'node:os';
+import { hostname, machine, networkInterfaces } from 'node:os';
 import type { Service } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { type Ipv4Range, OperatingError, ipv4Number, ipv4Text, parseIpv4Range } from '@flotilla/base';
+import { type Ipv4Range, OperatingError, ipv4Number, ipv4Text, isInRanges, parseIpv4Range } from '@flotilla/base';
 import { sharedAddressBalancers } from './node-ports.ts';
 import type { CloudProvider, ClusterView, Instances, LoadBalancers } from './provider.ts';
 
@@ -23,7 +23,26 @@ export function localCloud(loadBalancerRange: string, reservedPorts: readonly st
   if (!range) throw new OperatingError('INVALID_OPTIONS', `"${loadBalancerRange}" is not an IPv4 CIDR`);
   return {
     instances,
-    loadBalancers: (cluster) => withLocalhost(localLoadBalancers(range, cluster.services), cluster, reservedPorts),
+    loadBalancers: (cluster) =>
+      withLan(withLocalhost(localLoadBalancers(range, cluster.services), cluster, reservedPorts)),
+  };
+}
+
+const isOpenToLan = ({ metadata }: Service): boolean => metadata.annotations?.['flotilla.dev/lan'] === 'true';
+
+/** Adds the machine's addresses on request. A listener at 0.0.0.0 would take the port from every other load balancer. */
+function withLan(balancers: LoadBalancers): LoadBalancers {
+  return {
+    ...balancers,
+    needsResync: isOpenToLan,
+    async ensure(service, nodes, signal) {
+      const local = await balancers.ensure(service, nodes, signal);
+      if (!isOpenToLan(service)) return local;
+      const addresses = Object.values(networkInterfaces())
+        .flatMap((all = []) => all)
+        .flatMap(({ address, family, internal }) => (family === 'IPv4' && !internal ? address : []));
+      return [...local, ...addresses.map((ip) => ({ ip, ipMode: 'VIP' }))];
+    },
   };
 }
 
@@ -52,15 +71,18 @@ function withLocalhost(own: LoadBalancers, cluster: ClusterView, reservedPorts: 
 function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]): LoadBalancers {
   /** Service → the address that it got in this term; its status may not show the address yet. */
   const given = new Map<string, string>();
+  const isInRange = (ip: string): boolean => isInRanges(ip, [`${ipv4Text(range.first)}/${range.prefixLength}`]);
 
   return {
     list: () => Promise.resolve([...given.keys()]),
     async ensure(service) {
       const key = keyOf(service);
       const { loadBalancerIP: wanted = '' } = service.spec;
+      // The range may have changed since the status was written.
       const fits = (ip: string | undefined): ip is string =>
-        ip !== undefined && (wanted === '' ? ip !== localhost : ip === wanted);
-      if (addressesOf(service).some(fits)) return service.status?.loadBalancer?.ingress ?? [];
+        ip !== undefined && isInRange(ip) && (wanted === '' ? ip !== localhost : ip === wanted);
+      const present = service.status?.loadBalancer?.ingress?.find(({ ip }) => fits(ip));
+      if (present) return [present];
       const known = given.get(key);
       const taken = new Set([...given.values(), ...services().flatMap(addressesOf)]);
       const ip = fits(known) ? known : freeAddress(range, taken, wanted);

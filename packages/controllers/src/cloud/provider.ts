@@ -55,4 +55,6 @@ export interface LoadBalancers {
   /** Creates or updates the load balancer that targets these nodes. @returns the addresses at which clients reach it. */
   ensure(service: Service, nodes: readonly Node[], signal: AbortSignal): Promise<readonly coreV1.LoadBalancerIngress[]>;
   remove(key: string, signal: AbortSignal): Promise<void>;
+  /** Whether the Service's addresses can change by themselves, so that `ensure` is repeated periodically. Default: false. */
+  needsResync?(service: Service): boolean;
 }

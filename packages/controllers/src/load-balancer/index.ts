@@ -20,7 +20,7 @@ import type { LoadBalancers } from '../cloud/provider.ts';
 import { readyOf } from '../node-lifecycle/conditions.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
-/** The time until a service that got no load balancer is tried again. */
+/** The time until a service that got no load balancer, or whose addresses may change, is tried again. */
 const retryMs = 10_000;
 /** The key that stands for all load balancers. */
 const everyBalancer = '*';
@@ -64,7 +64,8 @@ export const loadBalancerController: ControllerDefinition = {
       const service = caches.of(services).get(key);
       // The API server itself clears the status of a service that changes its type.
       if (!service || !needsBalancer(service)) return await balancers.remove(key, signal);
-      return (await ensure(context, balancers, service, signal)) ? undefined : { requeueAfterMs: retryMs };
+      const isEnsured = await ensure(context, balancers, service, signal);
+      return isEnsured && balancers.needsResync?.(service) !== true ? undefined : { requeueAfterMs: retryMs };
     };
   },
 };
