@@ -7,7 +7,6 @@
 import {
   type Ingress,
   type Service,
-  deepEqual,
   endpointSlices,
   ingressClasses,
   ingresses,
@@ -15,21 +14,14 @@ import {
   serviceCidrs,
   services,
 } from '@flotilla/api';
-import {
-  type ApiClient,
-  createEventRecorder,
-  createInformer,
-  isConflict,
-  isNotFound,
-  keyOf,
-  nameKey,
-} from '@flotilla/api-client';
+import { type ApiClient, createEventRecorder, createInformer, keyOf, nameKey } from '@flotilla/api-client';
 import {
   type Clock,
   type Logger,
   type NetworkAccess,
   type Running,
   type Suspects,
+  type Timer,
   createTaskGroup,
   isLoopbackAddress,
   messageOf,
@@ -42,6 +34,7 @@ import type { Listening } from './proxy/listeners.ts';
 import { ownIngresses } from './routes/classes.ts';
 import { destinationsOf } from './routes/destinations.ts';
 import { routeTable } from './routes/table.ts';
+import { type EntryPoints, createReporter } from './status.ts';
 import type { Certificates } from './tls/certificates.ts';
 
 export interface IngressOptions {
@@ -50,6 +43,8 @@ export interface IngressOptions {
   readonly address: string;
   readonly httpPort: number;
   readonly httpsPort: number;
+  /** Further ports at 127.0.0.1, to which clients resolve `NAME.localhost`. Default: none. */
+  readonly localhostPorts?: Pick<Listening, 'http' | 'https'>;
   /** The network in which pods are reached. Default: that of this process. */
   readonly network?: NetworkAccess;
   /** `namespace/name` of the LoadBalancer Service in front of the controller, whose addresses Ingresses show. Default: they show `address`. */
@@ -65,12 +60,29 @@ export interface IngressController extends Running {
   readonly ports: Pick<Listening, 'http' | 'https'> | undefined;
 }
 
+interface Listener {
+  readonly place: Pick<IngressOptions, 'address' | 'httpPort' | 'httpsPort'>;
+  /** Its name in the status of Ingresses. */
+  readonly shown: EntryPoints[number];
+  open?: Listening;
+}
+
 const byService = 'service';
-/** The time until the next try to listen, after another program had the port. */
+/** The time until the next sync while something is amiss, as when another program has a port. */
 const retryMs = 10_000;
 
 export function startIngress(options: IngressOptions): Promise<IngressController> {
-  const { client, address, publishService, network = ownNetwork, logger, clock = systemClock } = options;
+  const {
+    client,
+    address,
+    httpPort,
+    httpsPort,
+    localhostPorts,
+    publishService,
+    network = ownNetwork,
+    logger,
+    clock = systemClock,
+  } = options;
   const group = createTaskGroup();
   const events = createEventRecorder({ client, component: 'ingress-controller', host: address, clock, logger });
   const common = { clock, logger };
@@ -111,80 +123,66 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     logger,
   });
 
-  let following: Promise<unknown> | undefined;
-  const follow = (): Promise<unknown> => {
+  let following: Promise<void> | undefined;
+  const follow = async (): Promise<void> => {
     const all = Object.values(backends);
     for (const informer of all) informer.start(group);
-    return Promise.all(all.map((informer) => informer.waitForSync(group.signal)));
+    await Promise.all(all.map((informer) => informer.waitForSync(group.signal)));
+    backends.secrets.onChange({ added: schedule, updated: schedule, deleted: schedule });
+    const ifPublished = (service: Service): void => (keyOf(service) === publishService ? schedule() : undefined);
+    backends.services.onChange({ added: ifPublished, updated: ifPublished, deleted: ifPublished });
   };
-  let listening: Listening | undefined;
-  const open = async (): Promise<Listening> => {
+
+  const listeners: Listener[] = [{ place: { address, httpPort, httpsPort }, shown: { ip: address } }];
+  if (localhostPorts) {
+    const place = { address: '127.0.0.1', httpPort: localhostPorts.http, httpsPort: localhostPorts.https };
+    listeners.push({ place, shown: { hostname: 'localhost' } });
+  }
+  /** Each listener serves whether or not the other can. @returns the problems of those that can't */
+  const serve = async (own: readonly Ingress[]): Promise<readonly string[]> => {
     await (following ??= follow());
     // TLS and HTTP/2 are loaded only now: most clusters never need them.
-    const [{ listen }, { certificateFor }] = await Promise.all([
+    const [{ listen }, { certificateFor, certificatesOf }] = await Promise.all([
       import('./proxy/listeners.ts'),
       import('./tls/certificates.ts'),
     ]);
-    listening = await listen({
-      ...options,
-      clock,
-      proxy,
-      certificateFor: (name) => certificateFor(certificates, name),
-    });
-    backends.secrets.onChange({ added: schedule, updated: schedule, deleted: schedule });
-    const scheduleIfPublished = (service: Service): void =>
-      keyOf(service) === publishService ? schedule() : undefined;
-    backends.services.onChange({
-      added: scheduleIfPublished,
-      updated: scheduleIfPublished,
-      deleted: scheduleIfPublished,
-    });
-    logger.info('serving', { address, http: listening.http, https: listening.https });
-    return listening;
-  };
-
-  const settle = async (): Promise<void> => {
-    const own = ownIngresses(known.list(), classes.list());
-    table = routeTable(own);
-    if (own.length === 0 && !listening) return;
-    const served = listening ?? (await open());
-    const { certificatesOf } = await import('./tls/certificates.ts');
     const secret = (namespace: string, name: string) => backends.secrets.get(nameKey({ namespace, name }));
     certificates = certificatesOf({ ingresses: own, secret, logger });
-    for (const ingress of own) await show(ingress, served);
-  };
-
-  const entryPoints = ({ http, https }: Listening) => {
-    if (publishService === undefined)
-      return [{ ip: address, ports: [http, https].map((port) => ({ port, protocol: 'TCP' })) }];
-    const published = backends.services.get(publishService)?.status?.loadBalancer?.ingress ?? [];
-    return published.map(({ ip, ports }) => ({ ip, ports }));
-  };
-
-  /** Writes the addresses and ports of the Ingress to its status. */
-  const show = async (ingress: Ingress, served: Listening): Promise<void> => {
-    const wanted = entryPoints(served);
-    const shown = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
-    if (
-      publishService === undefined
-        ? shown.includes(address)
-        : deepEqual(
-            shown,
-            wanted.map(({ ip }) => ip),
-          )
-    )
-      return;
-    try {
-      await client.resource(ingresses).updateStatus({ ...ingress, status: { loadBalancer: { ingress: wanted } } });
-      const urls = `: http://${address}:${served.http}/, https://${address}:${served.https}/`;
-      const message = `Scheduled for sync${publishService === undefined ? urls : ''}`;
-      events.record(ingress, { type: 'Normal', reason: 'Sync', message });
-    } catch (error) {
-      // The Ingress has changed, so its next event repeats this write.
-      if (!isConflict(error) && !isNotFound(error)) throw error;
+    const serving = { clock, proxy, certificateFor: (name: string) => certificateFor(certificates, name) };
+    const problems: string[] = [];
+    for (const listener of listeners.filter(({ open }) => !open)) {
+      try {
+        listener.open = await listen({ ...listener.place, ...serving });
+        logger.info('serving', { ...listener.shown, http: listener.open.http, https: listener.open.https });
+      } catch (error) {
+        logger.warn('failed to listen', { reason: messageOf(error) });
+        problems.push(messageOf(error));
+      }
     }
+    return problems;
   };
 
+  const entryPoints = (): EntryPoints => {
+    if (publishService === undefined) {
+      return listeners.flatMap(({ shown, open }) =>
+        open ? { ...shown, ports: [open.http, open.https].map((port) => ({ port, protocol: 'TCP' })) } : [],
+      );
+    }
+    const published = backends.services.get(publishService)?.status?.loadBalancer?.ingress ?? [];
+    return published.map(({ ipMode: _, ...entry }) => entry);
+  };
+
+  const report = createReporter({ client, events, clock });
+  /** @returns whether it should be repeated */
+  const settle = async (): Promise<boolean> => {
+    const now = { all: known.list(), classes: classes.list() };
+    const own = ownIngresses(now.all, now.classes);
+    table = routeTable(own);
+    const problems = own.length > 0 || following ? await serve(own) : [];
+    return await report({ ...now, entryPoints: entryPoints(), problems });
+  };
+
+  let retry: Timer | undefined;
   let scheduled = false;
   let settling = Promise.resolve();
   /** A burst of changes causes only one rebuild of the table. */
@@ -193,11 +191,12 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     scheduled = true;
     settling = settling.then(async () => {
       scheduled = false;
-      await settle().catch((error: unknown) => {
-        if (group.signal.aborted) return;
-        logger.warn('failed to sync Ingresses', { reason: messageOf(error) });
-        clock.after(retryMs, schedule, { unref: true });
+      retry?.cancel();
+      const repeats = await settle().catch((error: unknown) => {
+        if (!group.signal.aborted) logger.warn('failed to sync Ingresses', { reason: messageOf(error) });
+        return true;
       });
+      if (repeats) retry = clock.after(retryMs, schedule, { unref: true });
     });
   };
   for (const informer of [known, classes]) {
@@ -209,14 +208,15 @@ export function startIngress(options: IngressOptions): Promise<IngressController
   const close = async (): Promise<void> => {
     await group.close();
     await settling;
+    retry?.cancel();
     events.close();
     proxy.close();
-    await listening?.close();
+    for (const { open } of listeners) await open?.close();
   };
   let closing: Promise<void> | undefined;
   return Promise.resolve({
     get ports() {
-      return listening;
+      return listeners[0]?.open;
     },
     stopped: group.stopped,
     close: () => (closing ??= close()),

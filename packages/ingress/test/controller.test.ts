@@ -7,9 +7,9 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import WebSocket, { WebSocketServer } from 'ws';
-import { endpointSlices, ingressClasses, ingresses, secrets, serviceCidrs, services } from '@flotilla/api';
+import { endpointSlices, events, ingressClasses, ingresses, secrets, serviceCidrs, services } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
-import { silentLogger } from '@flotilla/base';
+import { silentLogger, sleep, systemClock } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { controllerName, startIngress } from '@flotilla/ingress';
 
@@ -156,3 +156,41 @@ t.test('requests come to pods by host, over TLS, HTTP/2 and WebSockets too', asy
   socket.terminate();
   sockets.close();
 });
+
+t.test(
+  'a port in use and ignored annotations are events, and a class with its own controller is given up',
+  async (t) => {
+    const client = createMemoryServer().client();
+    const apiVersion = 'networking.k8s.io/v1';
+    const createClass = (name: string, controller: string, annotations = {}) =>
+      client
+        .resource(ingressClasses)
+        .create({ apiVersion, kind: 'IngressClass', metadata: { name, annotations }, spec: { controller } });
+    await createClass('ours', controllerName, { 'flotilla.dev/also-serves': 'traefik, nginx' });
+    const metadata = {
+      name: 'shop',
+      namespace: 'shop',
+      annotations: { 'nginx.ingress.kubernetes.io/auth-type': 'basic' },
+    };
+    const spec = { ingressClassName: 'nginx', rules: [{ host: 'shop.localhost' }] };
+    await client.resource(ingresses).create({ apiVersion, kind: 'Ingress', metadata, spec });
+    const ports = { httpPort: portOf(await startPod(t, 'other')), httpsPort: 0, localhostPorts: { http: 0, https: 0 } };
+    const clock = { ...systemClock, wallMs: () => Date.now() + 600_000 };
+    const ingress = await startIngress({ client, address: '127.0.0.1', ...ports, clock, logger: silentLogger });
+    t.teardown(() => ingress.close());
+    const told = async (reason: string): Promise<string | undefined> => {
+      for (;;) {
+        const event = (await client.resource(events).list()).items.find((one) => one.reason === reason);
+        if (event) return event.message;
+        await sleep(systemClock, 5);
+      }
+    };
+    const shown = async () => (await client.resource(ingresses).get(metadata)).status?.loadBalancer?.ingress ?? [];
+    t.match(await told('ListenFailed'), 'address already in use');
+    t.match(await told('AnnotationsIgnored'), 'auth-type');
+    t.match(await shown(), [{ hostname: 'localhost' }]);
+    await createClass('nginx', 'k8s.io/ingress-nginx');
+    t.match(await told('IngressClassNotServed'), 'Controller k8s.io/ingress-nginx');
+    t.same(await shown(), []);
+  },
+);

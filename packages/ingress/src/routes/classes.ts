@@ -6,13 +6,42 @@ export const controllerName = ingressControllerName;
 const defaultAnnotation = 'ingressclass.kubernetes.io/is-default-class';
 /** The annotation that named the class before the field `ingressClassName` existed. */
 const classAnnotation = 'kubernetes.io/ingress.class';
+/** On an IngressClass of ours: other class names, comma-separated, that it stands in for while they have no IngressClass. */
+const aliasAnnotation = 'flotilla.dev/also-serves';
+
+const isOurs = ({ spec }: IngressClass): boolean => spec.controller === controllerName;
+
+function classNameOf({ metadata, spec }: Ingress): string | undefined {
+  return spec.ingressClassName ?? metadata.annotations?.[classAnnotation];
+}
+
+function aliasesOf({ metadata }: IngressClass): readonly string[] {
+  return metadata.annotations?.[aliasAnnotation]?.match(/[^\s,]+/gu) ?? [];
+}
+
+/** Undefined if the Ingress's class does not exist, or if it names none and there is no default. */
+export function classOf(ingress: Ingress, classes: readonly IngressClass[]): IngressClass | undefined {
+  const name = classNameOf(ingress);
+  if (name === undefined) {
+    const defaults = classes.filter(({ metadata }) => metadata.annotations?.[defaultAnnotation] === 'true');
+    return defaults.find(isOurs) ?? defaults[0];
+  }
+  const named = classes.find(({ metadata }) => metadata.name === name);
+  return named ?? classes.find((one) => isOurs(one) && aliasesOf(one).includes(name));
+}
 
 export function ownIngresses(ingresses: readonly Ingress[], classes: readonly IngressClass[]): readonly Ingress[] {
-  const own = classes.filter(({ spec }) => spec.controller === controllerName);
-  const names = new Set<string | undefined>(own.map(({ metadata }) => metadata.name));
-  const isDefault = own.some(({ metadata }) => metadata.annotations?.[defaultAnnotation] === 'true');
-  return ingresses.filter(({ metadata, spec }) => {
-    const name = spec.ingressClassName ?? metadata.annotations?.[classAnnotation];
-    return name === undefined ? isDefault : names.has(name);
-  });
+  return ingresses.filter((ingress) => classOf(ingress, classes)?.spec.controller === controllerName);
+}
+
+/** Tells the user what to do about an Ingress that is not ours and has no address. */
+export function unservedMessage(ingress: Ingress, classes: readonly IngressClass[]): string {
+  const [name, found, own] = [classNameOf(ingress), classOf(ingress, classes), classes.find(isOurs)];
+  if (found)
+    return `Controller ${found.spec.controller} of IngressClass "${found.metadata.name}" has not published an address: check that it runs`;
+  if (name === undefined) return 'There is no default IngressClass: set spec.ingressClassName';
+  const problem = `IngressClass "${name}" not found: install its controller`;
+  if (!own) return problem;
+  const annotation = `${aliasAnnotation}=${[...aliasesOf(own), name].join()}`;
+  return `${problem}, or let Flotilla's serve it: kubectl annotate --overwrite ingressclass ${own.metadata.name} ${annotation}`;
 }

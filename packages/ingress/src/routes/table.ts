@@ -5,6 +5,7 @@
  *     rules      shop.example.com  Prefix /api      *.example.com  Prefix /      (any host)  Exact /health
  *     shop.example.com/api/items   the first
  *     blog.example.com/            the second; but not example.com, nor a.b.example.com
+ *     blog.example.com.localhost/  the second: this alias needs no DNS record
  */
 import type { HTTPIngressPath, Ingress, IngressBackend } from '@flotilla/api';
 import { unescaped } from './request-target.ts';
@@ -57,12 +58,13 @@ export function routeTable(ingresses: readonly Ingress[]): RouteTable {
   }
   // The sort keeps the order of equals: the older one stays first.
   for (const { routes } of hosts.values()) routes.sort(byExactness);
+  const hostNamed = (name: string): Host | undefined => hosts.get(name) ?? hosts.get(name.replace(/^[^.]+/u, '*'));
 
   return {
     find({ host, path: written }) {
       const name = host.toLowerCase().replace(/\.$/u, '');
       const path = unescaped(written);
-      const found = hosts.get(name) ?? hosts.get(name.replace(/^[^.]+/u, '*')) ?? hosts.get('');
+      const found = hostNamed(name) ?? hostNamed(name.replace(/\.localhost$/u, '')) ?? hosts.get('');
       const parts = partsOf(path);
       const route = found?.routes.find((one) => matches(one, path, parts));
       return route ?? found?.fallback ?? fallback ?? (found ? undefined : lastResort);
