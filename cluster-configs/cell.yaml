@@ -19,8 +19,3 @@ initialObjects: cell/bands.yaml
 # Kubernetes' defaults, which leave time for thousands of nodes to report.
 electionTtlSeconds: 15
 nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 }
-
-network:
-  podRange: 127.30.0.0/16
-  serviceRange: 127.31.0.0/16
-  loadBalancerRange: 127.32.0.0/16

@@ -27,9 +27,3 @@ kubelets:
 
 electionTtlSeconds: 5
 nodes: { monitorGraceSeconds: 10, podEvictionSeconds: 0 }
-
-# The first two ranges are for pods that run as plain processes. Pods with a network of their own get addresses in 10.0.0.0/8.
-network:
-  podRange: 127.10.0.0/16
-  serviceRange: 127.11.0.0/16
-  loadBalancerRange: 127.12.0.0/16

@@ -17,8 +17,3 @@ dns: 1
 
 kubelets:
   - name: node-1
-
-network:
-  podRange: 127.20.0.0/16
-  serviceRange: 127.21.0.0/16
-  loadBalancerRange: 127.22.0.0/16

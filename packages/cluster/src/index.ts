@@ -9,6 +9,7 @@ export type { ClusterConfig } from './config/cluster-config.ts';
 export { loadClusterConfig, parseClusterConfig } from './config/load.ts';
 export { localSpec } from './config/local-spec.ts';
 export { drawPorts } from './config/ports.ts';
+export { claimRanges } from './config/ranges.ts';
 export { type ManagedComponent, createComponentManager } from './manager/component-manager.ts';
 export { type ProcessEvent, type SupervisedProcess, startSupervisedProcess } from './manager/supervised-process.ts';
 export {

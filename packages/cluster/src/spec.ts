@@ -74,6 +74,10 @@ export interface GatewayRole {
   /** Port of the API load balancer. */
   readonly apiPort: number;
   readonly ingressAddress: string;
+  /** The ingress controller's ports at 127.0.0.1. */
+  readonly ingressPorts: { readonly http: number; readonly https: number };
+  /** The address of `host.flotilla.internal` inside the cluster namespaces, and the ports that lead from there to localhost. */
+  readonly hostAccess: { readonly address: string; readonly ports: readonly number[] };
 }
 
 /** A real machine, set up by `init` or `join`. Its spec lists no other machine, because those come and go. */
@@ -134,6 +138,8 @@ export interface NetworkSpec {
   readonly serviceCidr: string;
   /** The range from which Nodes get theirs. Absent if each worker's is in the spec. */
   readonly podCidr?: string;
+  /** Present in a local cluster with the sandbox runtime: the gateway's address in the nodes' network, and that network's prefix length. */
+  readonly gateway?: { readonly address: string; readonly prefixLength: number };
   /** Present in a dual-stack cluster. `gateway` is in CIDR notation. */
   readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string };
   /** Absent if pods have no `resolv.conf` of their own. */
@@ -190,6 +196,5 @@ export const metricsPorts = { scheduler: 10259, controllers: 10257, proxy: 10249
 
 export const loopback = '127.0.0.1';
 
-/** The gateway's address inside the cluster namespaces, and the port at which nodes and pods reach the API there. */
-export const gateway = { host: '10.243.0.1', port: 6443 } as const;
-export const gatewayCidr = `${gateway.host}/24`;
+/** The port at which nodes and pods reach the API at the gateway's address. */
+export const gatewayApiPort = 6443;

@@ -2,7 +2,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { OperatingError, systemRandomness } from '@flotilla/base';
-import { drawPorts, loadClusterConfig, parseClusterConfig } from '@flotilla/cluster';
+import { claimRanges, drawPorts, loadClusterConfig, parseClusterConfig, stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
 
 const configs = fileURLToPath(new URL('../../../cluster-configs/', import.meta.url));
@@ -73,7 +73,7 @@ brain:
     - { name: c, clientPort: x, port: 1 }
 apiServers: []
 kubelets: [{ name: n }]
-network: { podRange: 10.0.0.0/8, serviceRange: 127.21.0.0/16 }
+network: { podRange: 10.0.0.0, serviceRange: 127.21.0.0/16 }
 scheduler: 2
 `;
   t.same(problemsOf(source), [
@@ -82,7 +82,7 @@ scheduler: 2
     'test.yaml:5: brain.members[1].clientPort must be a whole number from 0 to 65535, not "x"',
     'test.yaml:5: brain.members[1].port is not known here; known are name, clientPort, peerPort',
     'test.yaml:6: apiServers must be a list of 1 to 16 entries',
-    'test.yaml:8: network.podRange must be a range of loopback addresses such as 127.10.0.0/16, not "10.0.0.0/8"',
+    'test.yaml:8: network.podRange must be an IPv4 range such as 10.50.0.0/16, not "10.0.0.0"',
     'test.yaml:9: scheduler is not known here; known are name, processes, restart, ports, apiLoadBalancer, brain, apiServers, apiServerFlags, admissionConfig, schedulerConfig, initialObjects, schedulers, controllers, dns, kubelets, metricsPorts, runtime, dualStack, images, electionTtlSeconds, nodes, network',
   ]);
   t.end();
@@ -119,6 +119,12 @@ void t.test('what concerns several fields is checked too', (t) => {
   t.match(meaning('127.21.0.0/16', '127.21.3.0/16'), [/write 127\.21\.0\.0\/16/]);
   t.match(meaning('127.21.0.0/16', '127.0.0.0/16'), [/127\.0\.0\.0\/24/]);
   t.match(meaning('127.20.0.0/16', '127.20.0.0/25'), [/too small/]);
+  t.match(meaning('podRange', 'nodeRange'), [/must not be a range of loopback/]);
+  t.match(meaning('podRange: 127', 'loadBalancerRange: 10'), [/must be a range of loopback/]);
+  t.match(meaning('network: {', 'runtime: process\nnetwork: { nodeRange: 10.9.0.0/24, hostPorts: [1],'), [
+    /nodeRange .* `runtime: process`/,
+    /hostPorts .* `runtime: process`/,
+  ]);
   t.match(meaning('brain: {', 'brain: { electionTimeoutMs: 300,'), [/at least 5 heartbeat intervals/]);
   t.end();
 });
@@ -134,4 +140,12 @@ void t.test('the example has a deployment and a service', (t) => {
   const source = readFileSync(fileURLToPath(new URL('../../../examples/web.yaml', import.meta.url)), 'utf8');
   t.match(source, /kind: Deployment[^]*kind: Service/);
   t.end();
+});
+
+void t.test('a state directory from before ranges were chosen keeps those that it had', async (t) => {
+  const state = stateDirectoryAt(t.testdir({ brain: {} }));
+  const config = parseClusterConfig(small.replace(/^network.*/m, 'runtime: process'), 'cell.yaml');
+  const { ranges, release } = await claimRanges(config, state, systemRandomness);
+  release();
+  t.hasStrict(ranges, { loadBalancers: '127.32.0.0/16', processPods: '127.30.0.0/16', services: '10.96.0.0/12' });
 });

@@ -233,7 +233,9 @@ async function testDns(t: Test, { namespaces, inside }: Namespaces): Promise<voi
   await startNameServer(t, '127.0.0.53', '192.0.2.53');
   await startNameServer(t, '127.0.0.54', '192.0.2.54');
   const resolverFile = join(directory, 'of-nodes');
-  t.teardown(await relayHostDns(namespaces, { resolverFile, clock: systemClock, logger: silentLogger }));
+  t.teardown(
+    await relayHostDns(namespaces, { address: '10.243.0.1', resolverFile, clock: systemClock, logger: silentLogger }),
+  );
   const dig = (...args: string[]): Promise<string> => inside('dig', '+short', '+noedns', '@10.243.0.1', ...args);
 
   t.equal(await dig('example.com'), '192.0.2.53', 'a resolver on the loopback answers when the first one is silent');

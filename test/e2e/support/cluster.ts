@@ -2,10 +2,8 @@
  * A cluster as users have one: `flotilla up` as a process, in a directory of its own, on ports of its own, ended with the test.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -145,32 +143,10 @@ export interface Cluster {
   start(): Promise<void>;
 }
 
-/**
- * Claims 127.OCTET.0.0/16 until the test ends, so that clusters of concurrent tests share no address. The lock is an
- * abstract socket, which only Linux has.
- */
-async function claimLoopbackRange(t: Teardown): Promise<number> {
-  const [first, count] = [64, 190];
-  const start = randomInt(count);
-  for (let i = 0; i < count; i++) {
-    const octet = first + ((start + i) % count);
-    if (process.platform !== 'linux') return octet;
-    try {
-      const lock = createServer().listen(`\0flotilla-e2e-range-${octet}`);
-      await once(lock.unref(), 'listening');
-      t.teardown(() => void lock.close());
-      return octet;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
-    }
-  }
-  throw new Error('all loopback ranges are in use');
-}
-
 const named = (prefix: string, count: number): { name: string }[] =>
   Array.from({ length: count }, (_, i) => ({ name: `${prefix}-${i + 1}` }));
 
-function configOf(shape: ClusterShape, octet: number): unknown {
+function configOf(shape: ClusterShape): unknown {
   return {
     name: 'e2e',
     processes: shape.processes ?? 'separate',
@@ -186,11 +162,6 @@ function configOf(shape: ClusterShape, octet: number): unknown {
     electionTtlSeconds: shape.electionTtlSeconds ?? 5,
     nodes: { monitorGraceSeconds: shape.monitorGraceSeconds ?? 10, keepPods: shape.keepPods ?? false },
     ...(shape.registries !== undefined && { images: { registries: shape.registries } }),
-    network: {
-      podRange: `127.${octet}.0.0/17`,
-      serviceRange: `127.${octet}.128.0/18`,
-      loadBalancerRange: `127.${octet}.192.0/18`,
-    },
   };
 }
 
@@ -204,7 +175,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
     shape.isDefault === true ? registries : ['--config', shape.config ? configFile : (shape.shipped ?? configFile)];
   const state = join(directory, '.flotilla', shape.isDefault === true ? 'single' : (shape.shipped ?? 'e2e'));
   const [runningFile, kubeconfig] = [join(state, 'running.json'), join(state, 'kubeconfig')];
-  writeFileSync(configFile, stringify(shape.config ?? configOf(shape, await claimLoopbackRange(t))), { mode: 0o644 });
+  writeFileSync(configFile, stringify(shape.config ?? configOf(shape)), { mode: 0o644 });
   give(directory, user);
 
   let supervisor: ChildProcess | undefined;

@@ -10,6 +10,7 @@ import { type AdminClients, SandboxUnavailableError, provided } from '../compone
 import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/cluster-config.ts';
 import { localSpec } from '../config/local-spec.ts';
 import { checkPortsFree, drawPorts } from '../config/ports.ts';
+import { claimRanges } from '../config/ranges.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { loadComponent } from '../plan/catalog.ts';
@@ -43,7 +44,7 @@ export type Progress =
   | { readonly type: 'process'; readonly event: ProcessEvent; readonly serves: string | undefined }
   /** Emitted once the runtime is chosen. `summary` describes pod isolation and how to improve it, without a full stop. */
   | { readonly type: 'runtime'; readonly summary: string }
-  /** Something is stuck, and is being retried. */
+  /** Something is stuck and is being retried, or needs the user's attention. */
   | { readonly type: 'problem'; readonly problem: string }
   | { readonly type: 'ready' };
 
@@ -75,9 +76,11 @@ export async function withLocalCluster(
   const startedAtMs = clock.wallMs();
   const state = stateDirectory(options.config.name, options.stateBase);
   const config = await prepare(options, state);
+  const { ranges, notices, release } = await claimRanges(config, state, options.randomness);
+  for (const problem of notices) options.onProgress?.({ type: 'problem', problem });
   let runtime: RuntimeSpec = { type: config.runtime === 'process' ? 'process' : 'sandbox' };
   const currentSpec = (): ClusterSpec => ({
-    ...localSpec(config, { stateDirectory: state.root, runtime, removedNodes: readRemovedNodes(state) }),
+    ...localSpec(config, { stateDirectory: state.root, runtime, ranges, removedNodes: readRemovedNodes(state) }),
     grpcEngine: options.grpcEngine,
   });
   const spec = currentSpec();
@@ -156,7 +159,7 @@ export async function withLocalCluster(
     process.off(removedNodesSignal, stopRemovedNodes);
     // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.
     const freeMemory = () => (spec.runtime?.keepPods === true ? undefined : removeMemoryDirectoriesBelow(state.root));
-    await endAll([() => assembly.close(), freeMemory, () => removeRunning(state.running)]);
+    await endAll([() => assembly.close(), freeMemory, release, () => removeRunning(state.running)]);
   }
 }
 
@@ -224,6 +227,8 @@ async function chooseRuntime(assembly: Assembly, { config, configFile, useRuntim
     }
     await checkPortsFree(kubeletPorts(config), configFile);
     useRuntime({ type: 'process', advice: `for a sandbox, ${error.remedy}` });
-    return `${plainPods}: a sandbox did not start (${error.reason}). To have one, ${error.remedy}`;
+    const host =
+      config.network.hostPorts.length > 0 ? ', and reach it as localhost, not as host.flotilla.internal' : '';
+    return `${plainPods}${host}: a sandbox did not start (${error.reason}). To have one, ${error.remedy}`;
   }
 }

@@ -39,12 +39,13 @@ export async function keepObjects(objects: readonly WantedObject[], context: Com
 /** Creates the object, or gives it the wanted fields again. */
 export async function ensure(
   api: ApiClient,
-  { type, object, isEditable }: WantedObject,
+  { type, object, isEditable, immutable = {} }: WantedObject,
   signal?: AbortSignal,
 ): Promise<void> {
   const resource = api.resource(type);
   const present = await unlessNotFound(resource.get(object.metadata, { signal }));
   if (present && (isEditable === true || includes(present, object))) return;
+  if (present && !includes(present, immutable)) await resource.delete(object.metadata, {}, { signal });
   const body = { apiVersion: type.apiVersion, kind: type.kind, ...object };
   await resource.patch(object.metadata, { type: 'application/apply-patch+yaml', body, force: true }, { signal });
 }

@@ -41,7 +41,7 @@ const boolean = v.boolean(mustBe('true or false'));
 /** 0 stands for a port that is drawn at the first start. */
 const port = v.nullish(integer(0, 65_535), 0);
 const name = text(/^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/, 'a name of lower case letters, digits and dashes');
-const range = text(/^127(\.\d{1,3}){3}\/\d{1,2}$/, 'a range of loopback addresses such as 127.10.0.0/16');
+const range = v.nullish(text(/^[\d.]+\/\d+$/, 'an IPv4 range such as 10.50.0.0/16'));
 const flag = text(/^--[a-z][a-z0-9-]*(=.*)?$/, 'a flag such as --audit-log-maxage=7');
 
 export const clusterConfigSchema = mapping({
@@ -105,13 +105,25 @@ export const clusterConfigSchema = mapping({
     }),
     {},
   ),
-  network: mapping({
-    /** For the process runtime, as is `serviceRange`. Each node gets a /24 of it. */
-    podRange: range,
-    serviceRange: range,
-    /** Addresses on this machine for Services of type LoadBalancer. */
-    loadBalancerRange: v.nullish(range, '127.12.0.0/16'),
-  }),
+  /** `ranges.ts` chooses the ranges that are left out. */
+  network: v.nullish(
+    mapping({
+      /** Each node gets a /24. A loopback range is for the process runtime, any other for the sandbox; so with `serviceRange`. */
+      podRange: range,
+      serviceRange: range,
+      nodeRange: range,
+      /** Loopback addresses for Services of type LoadBalancer. */
+      loadBalancerRange: range,
+      /** The ports of 127.0.0.1 at which Ingresses answer as `NAME.localhost`. Default: ports of this cluster's own. */
+      ingressPorts: v.nullish(
+        mapping({ http: v.nullish(integer(1, 65_535)), https: v.nullish(integer(1, 65_535)) }),
+        {},
+      ),
+      /** The TCP ports of this machine's localhost that pods reach as `host.flotilla.internal`. */
+      hostPorts: v.nullish(list(integer(1, 65_535), 0, 100), []),
+    }),
+    {},
+  ),
 });
 
 export type ClusterConfig = Readonly<v.InferOutput<typeof clusterConfigSchema> & { name: string }>;

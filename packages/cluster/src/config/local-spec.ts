@@ -1,57 +1,60 @@
 /**
  * Turns a cluster config into a spec whose machines all live on this one. With the process runtime they share its
- * loopback, in the ranges of the config. With the sandbox runtime the workers are network namespaces with an address
- * space of their own, and use the ranges that are usual in other clusters.
+ * loopback. With the sandbox runtime the workers are network namespaces with an address
+ * space of their own.
  */
 import { ipAddressIn, ipv4Text, parseIpv4Range } from '@flotilla/base';
 import {
   type ClusterSpec,
+  type GatewayRole,
   type Machine,
   type NetworkSpec,
   type RuntimeSpec,
-  gateway,
-  gatewayCidr,
   loopback,
 } from '../spec.ts';
 import type { ClusterConfig } from './cluster-config.ts';
+import { type Ranges, plannedRanges } from './ranges.ts';
 
-const sandboxCidrs = { nodes: gatewayCidr, pods: '10.244.0.0/16', services: '10.96.0.0/12' } as const;
 const ipv6Cidrs = { nodes: 'fd00:10:243::/64', services: 'fd00:10:96::/112' } as const;
 const ipv6PodCidr = (index: number): string => `${ipAddressIn(`fd00:10:244:${index.toString(16)}::/64`, 0)}/64`;
 
 /** Offsets in the nodes' network. The DNS servers follow the gateway. */
-const [firstDnsServer, firstNode] = [2, 11];
+const [gateway, firstDnsServer, host, firstNode] = [1, 2, 10, 11];
 /** Offsets in the Service range, as with kubeadm. */
 const [apiService, dnsService] = [1, 10];
 
 export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
   readonly runtime: RuntimeSpec;
+  /** Default: those of the config, and fixed ones for the rest. */
+  readonly ranges?: Ranges;
   /** Default: none. */
   readonly removedNodes?: readonly string[];
 }
 
 /** @param config with all ports set */
 export function localSpec(config: ClusterConfig, options: LocalSpecOptions): ClusterSpec {
-  const { stateDirectory, runtime, removedNodes = [] } = options;
-  const { name, brain, nodes, images, network, electionTtlSeconds } = config;
+  const { stateDirectory, runtime, ranges = plannedRanges(config), removedNodes = [] } = options;
+  const { name, brain, nodes, images, electionTtlSeconds } = config;
   const isSandbox = runtime.type === 'sandbox';
-  const role = { apiPort: config.apiLoadBalancer.port, ingressAddress: addressAt(network.loadBalancerRange, -2) };
   // Certificates cover both runtimes, because the next start may choose the other one.
-  const apiServices = [network.serviceRange, sandboxCidrs.services].map((cidr) => addressAt(cidr, apiService));
+  const apiServices = [ranges.processServices, ranges.services].map((cidr) => addressAt(cidr, apiService));
   const { tls, heartbeatIntervalMs, electionTimeoutMs } = brain;
   const { keepPods, ...nodeTimings } = nodes;
   return {
     name,
     stateDirectory,
     machines: [
-      { name: 'localhost', address: loopback, gateway: role },
+      { name: 'localhost', address: loopback, gateway: gatewayRole(config, ranges) },
       ...servers(config),
-      ...workers(config, runtime).map((worker) => ({ ...worker, isRemoved: removedNodes.includes(worker.name) })),
+      ...workers(config, runtime, ranges).map((worker) => ({
+        ...worker,
+        isRemoved: removedNodes.includes(worker.name),
+      })),
     ],
     store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs },
     authentication: 'certificates',
     apiServer: {
-      certSans: [loopback, gateway.host, ...apiServices],
+      certSans: [loopback, addressAt(ranges.nodes, gateway), ...apiServices],
       flags: config.apiServerFlags,
       ...(config.admissionConfig && { options: { 'admission-control-config-file': config.admissionConfig } }),
     },
@@ -60,12 +63,26 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Clu
     runtime: { ...runtime, keepPods },
     images: { fallback: images.fallback, registries: images.registries ?? undefined },
     network: {
-      ...(isSandbox ? sandboxNetwork(config) : { serviceCidr: network.serviceRange }),
-      loadBalancerCidr: network.loadBalancerRange,
+      ...(isSandbox ? sandboxNetwork(config, ranges) : { serviceCidr: ranges.processServices }),
+      loadBalancerCidr: ranges.loadBalancers,
     },
     metricsPorts: config.metricsPorts,
     timings: { ...nodeTimings, electionTtlSeconds },
     supervision: { processes: config.processes, restart: config.restart === 'always', logFiles: true },
+  };
+}
+
+function gatewayRole(
+  { apiLoadBalancer, network: { ingressPorts, hostPorts } }: ClusterConfig,
+  ranges: Ranges,
+): GatewayRole {
+  // No other running cluster has this number.
+  const octet = Number(ranges.loadBalancers.split('.')[1]);
+  return {
+    apiPort: apiLoadBalancer.port,
+    ingressAddress: addressAt(ranges.loadBalancers, -2),
+    ingressPorts: { http: ingressPorts.http ?? 18_000 + octet, https: ingressPorts.https ?? 19_000 + octet },
+    hostAccess: { address: addressAt(ranges.nodes, host), ports: [...new Set(hostPorts)] },
   };
 }
 
@@ -84,13 +101,13 @@ function servers({ brain: { members }, apiServers, schedulers, controllers }: Cl
   }));
 }
 
-function workers({ kubelets, network, dualStack }: ClusterConfig, runtime: RuntimeSpec): readonly Machine[] {
+function workers({ kubelets, dualStack }: ClusterConfig, runtime: RuntimeSpec, ranges: Ranges): readonly Machine[] {
   const isSandbox = runtime.type === 'sandbox';
   return kubelets.map(({ name, port }, i) => {
-    const sandboxAddress = addressAt(sandboxCidrs.nodes, firstNode + i);
+    const sandboxAddress = addressAt(ranges.nodes, firstNode + i);
     const worker = {
       kubeletPort: port,
-      podCidr: `${addressAt(isSandbox ? sandboxCidrs.pods : network.podRange, i * 256)}/24`,
+      podCidr: `${addressAt(isSandbox ? ranges.pods : ranges.processPods, i * 256)}/24`,
       ...(dualStack && { ipv6: { nodeAddress: ipAddressIn(ipv6Cidrs.nodes, firstNode + i), podCidr: ipv6PodCidr(i) } }),
       certSans: [loopback, sandboxAddress],
     };
@@ -98,12 +115,13 @@ function workers({ kubelets, network, dualStack }: ClusterConfig, runtime: Runti
   });
 }
 
-function sandboxNetwork({ dns, dualStack }: ClusterConfig): NetworkSpec {
-  const servers = Array.from({ length: dns }, (_, i) => addressAt(sandboxCidrs.nodes, firstDnsServer + i));
+function sandboxNetwork({ dns, dualStack }: ClusterConfig, ranges: Ranges): NetworkSpec {
+  const servers = Array.from({ length: dns }, (_, i) => addressAt(ranges.nodes, firstDnsServer + i));
   return {
-    serviceCidr: sandboxCidrs.services,
+    serviceCidr: ranges.services,
+    gateway: { address: addressAt(ranges.nodes, gateway), prefixLength: Number(ranges.nodes.split('/')[1]) },
     ...(dualStack && { ipv6: { gateway: `${ipAddressIn(ipv6Cidrs.nodes, 1)}/64`, serviceCidr: ipv6Cidrs.services } }),
-    ...(dns > 0 && { dns: { address: addressAt(sandboxCidrs.services, dnsService), servers } }),
+    ...(dns > 0 && { dns: { address: addressAt(ranges.services, dnsService), servers } }),
   };
 }
 

@@ -1,19 +1,16 @@
 /** Rules for a config beyond the shape of its fields. */
-import { type Ipv4Range, ipv4Text, parseIpv4Range } from '@flotilla/base';
+import { ipv4Text, parseIpv4Range } from '@flotilla/base';
 import type { Path, Report } from '@flotilla/base/schema';
 import { type ClusterConfig, monitoredComponents, portUses } from './cluster-config.ts';
-
-type AddressRange = Pick<Ipv4Range, 'first' | 'size'>;
-
-const ownAddress: AddressRange = { first: 127 * 2 ** 24, size: 256 };
-const nodeRangeSize = 256;
+import { overlap } from './machine-routes.ts';
+import { isLoopbackRange } from './ranges.ts';
 
 export function validateConfig(config: ClusterConfig, report: Report): void {
   checkPorts(config, report);
   checkNames(config, report);
   checkNetwork(config, report);
   if (config.dualStack && config.runtime === 'process') {
-    report(['dualStack'], 'needs pods that have a network of their own: leave out `runtime: process`');
+    report(['dualStack'], needsSandbox);
   }
   const { heartbeatIntervalMs, electionTimeoutMs } = config.brain;
   if (electionTimeoutMs < 5 * heartbeatIntervalMs) {
@@ -58,36 +55,45 @@ function checkNames(config: ClusterConfig, report: Report): void {
   }
 }
 
+const rangeFields = ['podRange', 'serviceRange', 'nodeRange', 'loadBalancerRange'] as const;
+const reservedRanges = ['0.0.0.0/8', '127.0.0.0/24', '169.254.0.0/16', '224.0.0.0/3'];
+const needsSandbox = 'needs pods that have a network of their own: leave out `runtime: process`';
+
 function checkNetwork(config: ClusterConfig, report: Report): void {
-  const read = (field: keyof ClusterConfig['network']): AddressRange | undefined => {
-    const range = parseRange(config.network[field]);
-    if (typeof range === 'string') report(['network', field], range);
-    else if (overlaps(range, ownAddress)) report(['network', field], 'must leave out 127.0.0.0/24, the machine itself');
-    else return range;
-    return undefined;
-  };
-  const pods = read('podRange');
-  const services = read('serviceRange');
-  const loadBalancers = read('loadBalancerRange');
-  if (pods && services && overlaps(pods, services)) {
-    report(['network', 'serviceRange'], `overlaps podRange ${config.network.podRange}`);
-  }
-  if (loadBalancers && [pods, services].some((other) => other && overlaps(other, loadBalancers))) {
-    report(['network', 'loadBalancerRange'], 'overlaps the range of pods or services: name another one');
-  }
-  if (pods && pods.size < nodeRangeSize * config.kubelets.length) {
-    report(['network', 'podRange'], `is too small: each of the ${config.kubelets.length} nodes needs 256 addresses`);
-  }
+  const { network, runtime } = config;
+  rangeFields.forEach((field, i) => {
+    const cidr = network[field];
+    if (!cidr) return;
+    const rival = rangeFields.slice(0, i).find((other) => overlap(cidr, network[other] ?? ''));
+    const problem = rangeProblem(cidr, field, config) ?? (rival && `overlaps ${rival} ${network[rival]}`);
+    if (problem !== undefined) report(['network', field], problem);
+  });
+  if (network.hostPorts.length > 0 && runtime === 'process') report(['network', 'hostPorts'], needsSandbox);
 }
 
-/** Returns the range, or the problem with the text. */
-function parseRange(text: string): AddressRange | string {
-  const range = parseIpv4Range(text);
-  if (!range || range.prefixLength < 8 || range.prefixLength > 30) return `"${text}" is not an address range`;
-  const { address, first, prefixLength } = range;
-  return address === first ? range : `begins inside the range: write ${ipv4Text(first)}/${prefixLength}`;
-}
-
-function overlaps(a: AddressRange, b: AddressRange): boolean {
-  return a.first < b.first + b.size && b.first < a.first + a.size;
+function rangeProblem(
+  cidr: string,
+  field: (typeof rangeFields)[number],
+  { kubelets, runtime }: ClusterConfig,
+): string | undefined {
+  const range = parseIpv4Range(cidr);
+  if (!range || range.prefixLength < 8) return `"${cidr}" is not an address range`;
+  if (range.address !== range.first)
+    return `begins inside the range: write ${ipv4Text(range.first)}/${range.prefixLength}`;
+  const reserved = reservedRanges.find((one) => overlap(cidr, one));
+  if (reserved !== undefined) return `must leave out ${reserved}, which is reserved`;
+  const isLoopback = isLoopbackRange(cidr);
+  if (field === 'loadBalancerRange' && !isLoopback)
+    return 'must be a range of loopback addresses, such as 127.12.0.0/16';
+  if (field === 'nodeRange' && isLoopback) return 'must not be a range of loopback addresses';
+  if (runtime === 'process' && !isLoopback) return `is outside of 127.0.0.0/8, which ${needsSandbox}`;
+  const needed = {
+    podRange: 256 * kubelets.length,
+    serviceRange: isLoopback ? 4 : 16,
+    nodeRange: 256,
+    loadBalancerRange: 4,
+  }[field];
+  return range.size < needed
+    ? `is too small: it needs ${needed} addresses${field === 'podRange' ? ', 256 for each node' : ''}`
+    : undefined;
 }

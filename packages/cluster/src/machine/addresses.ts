@@ -1,29 +1,14 @@
 /** A host's IPv4 addresses and routes, and the choice of the address at which the other machines reach it. */
 import { OperatingError, ipv4Number, parseIpv4Range } from '@flotilla/base';
-import { runProgram } from '@flotilla/base/child-process';
-import { toolEnvironment } from '@flotilla/linux';
+import { type Route, ip, overlap } from '../config/machine-routes.ts';
 import type { ClusterSettings, MachineRecord } from '../state/machine-record.ts';
 
 export type OwnAddress = Pick<MachineRecord, 'address' | 'interface'>;
-
-/** An entry of `ip -json route`. */
-interface Route {
-  readonly dst: string;
-  readonly dev?: string;
-  readonly gateway?: string;
-  readonly prefsrc?: string;
-}
 
 /** An entry of `ip -json address`. */
 interface Link {
   readonly ifname?: string;
   readonly addr_info?: readonly { readonly local?: string }[];
-}
-
-/** @returns nothing if the command fails, as `route get` does without a route */
-async function ip<T>(...args: readonly string[]): Promise<readonly T[]> {
-  const { code, stdout } = await runProgram(['ip', '-json', '-4', ...args], { env: toolEnvironment() });
-  return code === 0 && stdout.trim() !== '' ? (JSON.parse(stdout) as readonly T[]) : [];
 }
 
 /** The global addresses, also those of an interface whose cable is out. */
@@ -96,11 +81,4 @@ function hides(cidr: string, { dst, gateway }: Route): boolean {
   // A wider route through a gateway, such as a VPN's 10.0.0.0/8, says nothing about these addresses.
   const isCatchAll = gateway !== undefined && (parseIpv4Range(route)?.size ?? 0) > (parseIpv4Range(cidr)?.size ?? 0);
   return !isCatchAll && overlap(cidr, route);
-}
-
-/** False if one of them is not an IPv4 CIDR. */
-export function overlap(a: string, b: string): boolean {
-  const [first, second] = [parseIpv4Range(a), parseIpv4Range(b)];
-  if (!first || !second) return false;
-  return first.first < second.first + second.size && second.first < first.first + first.size;
 }

@@ -10,7 +10,8 @@ import type { ClusterSpec } from '../spec.ts';
 import { readApiServers, splitHostPort } from '../state/api-servers.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
-import { overlap, ownAddresses } from './addresses.ts';
+import { overlap } from '../config/machine-routes.ts';
+import { ownAddresses } from './addresses.ts';
 import { readDatastore } from './datastore.ts';
 
 /** Mirrors and credentials of registries, as k3s has them in /etc/rancher/k3s/registries.yaml. */

@@ -11,7 +11,7 @@ import { machinePorts } from '../config/machine-spec.ts';
 import { type NodePort, cniPluginsProblem, nodePorts, nodeTools } from '../node/requirements.ts';
 import type { ClusterSettings, MachineRecord } from '../state/machine-record.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
-import { overlap } from './addresses.ts';
+import { overlap } from '../config/machine-routes.ts';
 import { ownDirectories } from './clean.ts';
 
 /** A clock that shows an earlier time than this release has never been set. */

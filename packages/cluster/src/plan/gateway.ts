@@ -8,6 +8,7 @@ import type {
   HostProxyOptions,
 } from '../components/gateway/host-access.ts';
 import type { NamespacesOptions } from '../components/gateway/namespaces.ts';
+import type { PodCidrsOptions } from '../components/gateway/pod-cidrs.ts';
 import type { dns } from '../components/worker/dns.ts';
 import {
   type Identity,
@@ -24,13 +25,20 @@ import {
 const needsApi = { waitsFor: ['admin', 'apiserver', 'api-load-balancer'] };
 
 export function planNamespaces({ spec, machine }: PlanInput): readonly Planned<NamespacesOptions>[] {
-  if (!machine.gateway || spec.runtime?.type !== 'sandbox') return [];
-  const { serviceCidr, loadBalancerCidr, ipv6, dns } = spec.network;
+  const { gateway, serviceCidr, loadBalancerCidr, ipv6, dns } = spec.network;
+  if (!machine.gateway || !gateway || !spec.runtime) return [];
   const nodes = spec.machines.flatMap(({ name, address, worker }) =>
     worker?.podCidr ? { name, address, podCidr: worker.podCidr, ...(worker.ipv6 && { ipv6: worker.ipv6 }) } : [],
   );
   const network = { serviceRange: serviceCidr, nodes, ...(ipv6 && { ipv6 }), ...(dns && { dns }) };
-  const options = { network, loadBalancerCidr, stateDirectory: spec.stateDirectory, keepPods: spec.runtime.keepPods };
+  const options = {
+    network,
+    gateway,
+    hostAccess: machine.gateway.hostAccess,
+    loadBalancerCidr,
+    stateDirectory: spec.stateDirectory,
+    keepPods: spec.runtime.keepPods,
+  };
   return [{ ...finishesItsStart, options }];
 }
 
@@ -75,12 +83,23 @@ export function planCsrApprover({ spec, machine }: PlanInput): readonly Planned<
 }
 
 export function planHostIngress({ machine }: PlanInput): readonly Planned<HostIngressOptions>[] {
-  return machine.gateway ? [{ ...needsApi, options: { address: machine.gateway.ingressAddress } }] : [];
+  if (!machine.gateway) return [];
+  const { ingressAddress: address, ingressPorts: localhostPorts } = machine.gateway;
+  return [{ ...needsApi, options: { address, localhostPorts } }];
 }
 
-export function planHostProxy(input: PlanInput): readonly Planned<HostProxyOptions>[] {
-  const nodes = input.spec.machines.flatMap(({ name, worker }) => (worker ? name : []));
-  return planForSandbox(input).map((planned) => ({ ...planned, options: { nodes } }));
+export function planHostProxy({ spec, machine }: PlanInput): readonly Planned<HostProxyOptions>[] {
+  const workers = spec.machines.flatMap(({ name, worker }) => (worker ? name : []));
+  if (!machine.gateway || workers.length === 0) return [];
+  // With the process runtime the nodes' own proxies serve host ports.
+  return [{ ...needsApi, options: { nodes: spec.network.gateway ? workers : [] } }];
+}
+
+export function planPodCidrs({ spec, machine }: PlanInput): readonly Planned<PodCidrsOptions>[] {
+  const nodes = spec.machines.flatMap(({ name, worker }) =>
+    worker?.podCidr ? { name, podCIDRs: [worker.podCidr, ...(worker.ipv6 ? [worker.ipv6.podCidr] : [])] } : [],
+  );
+  return machine.gateway ? [{ ...needsApi, options: { nodes } }] : [];
 }
 
 /** Plans a component without options that is needed only if the nodes have a network of their own. */

@@ -4,7 +4,7 @@ import type { AddonSwitch } from '@flotilla/api';
 import type { Outputs } from '../components/component.ts';
 import type { ManagedComponent } from '../manager/component-manager.ts';
 import { type CertificateFiles, type CertificateSpec, certificateFiles } from '../pki/cluster-certificates.ts';
-import { type ClusterSpec, type Machine, type StoreTlsFiles, gateway, loopback } from '../spec.ts';
+import { type ClusterSpec, type Machine, type StoreTlsFiles, gatewayApiPort, loopback } from '../spec.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 
 export interface ClusterInput {
@@ -143,7 +143,7 @@ export function gatewayOf({ machines }: ClusterSpec): Machine | undefined {
 export function apiUrl({ spec, outputs }: ClusterInput, { onNode = false }: Pick<Identity, 'onNode'> = {}): string {
   const host = spec.machines[0]?.host;
   if (onNode && host) return `https://${loopback}:${host.apiPort}`;
-  if (onNode && spec.runtime?.type === 'sandbox') return `https://${gateway.host}:${gateway.port}`;
+  if (onNode && spec.network.gateway) return `https://${spec.network.gateway.address}:${gatewayApiPort}`;
   const local = gatewayOf(spec);
   if (local?.gateway) return `https://${local.address}:${local.gateway.apiPort}`;
   const [first] = apiServersOf(spec);

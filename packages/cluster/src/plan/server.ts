@@ -10,7 +10,7 @@ import type { MulticlusterOptions } from '../components/multicluster.ts';
 import type { scheduler } from '../components/scheduler.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
-import { type ClusterSpec, type StoreTlsFiles, gateway, loopback } from '../spec.ts';
+import { type ClusterSpec, type StoreTlsFiles, gatewayApiPort, loopback } from '../spec.ts';
 import { secureApiServerOptions, secureControllersOptions } from '../trust/options.ts';
 import { hostControllersOptions } from './data-plane.ts';
 import {
@@ -154,11 +154,11 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
 
 function networkOptions({ spec, state, machine }: PlanInput): ApiServerOptions {
   if (machine.host) return { 'advertise-address': machine.address };
-  if (spec.runtime?.type !== 'sandbox') return {};
+  if (!spec.network.gateway) return {};
   return {
     'egress-selector-config-file': state.egress,
-    'advertise-address': gateway.host,
-    'advertise-port': gateway.port,
+    'advertise-address': spec.network.gateway.address,
+    'advertise-port': gatewayApiPort,
   };
 }
 
@@ -265,7 +265,7 @@ export function planCompose(input: PlanInput): readonly Planned<ComposeOptions>[
   const { spec, machine, outputs } = input;
   const host = machine.gateway && {
     address: loopback,
-    gateway: spec.runtime?.type === 'sandbox' ? gateway.host : undefined,
+    gateway: spec.network.gateway?.address,
     hasNftables: outputs.namespaces?.hasNftables ?? false,
   };
   return planAddon(input, composeIdentity).map((planned) => ({ ...planned, options: { ...planned.options, host } }));

@@ -118,6 +118,7 @@ export function planProxy(input: PlanInput): readonly Planned<OptionsOf<typeof p
     'cluster-cidr': [spec.network.podCidr, ...podCidrs].filter((cidr) => cidr !== undefined),
     // The kernel does not NAT loopback addresses.
     'proxy-mode': spec.runtime?.type === 'process' ? 'userspace' : 'auto',
+    'cluster-only': spec.runtime?.type === 'process' && !machine.host,
     ...monitoringOptions(input, { name: `${name}-proxy`, address }),
     ...(machine.host && hostProxyOptions(input)),
   };

@@ -12,6 +12,7 @@
  *   shared-images/       a server's copy of the images that administrators loaded
  *   logs/<process>.log   the output of a daemon
  *   drawn.json           ports that were drawn for `ports: auto`
+ *   ranges.json          the address ranges of the last start
  *   egress.json          the API servers' EgressSelectorConfiguration, with the sandbox runtime
  *   egress.sock          the socket that they use for this
  *   resolv.conf          the name servers of pods
@@ -37,6 +38,7 @@ export interface StateDirectory {
   readonly storePki: string;
   readonly serviceAccountKeys: KeyPairFiles;
   readonly drawn: string;
+  readonly ranges: string;
   readonly egress: string;
   readonly egressSocket: string;
   readonly resolver: string;
@@ -83,6 +85,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     storePki: join(root, 'pki', 'store'),
     serviceAccountKeys: { privateKey: join(root, 'pki', 'sa.key'), publicKey: join(root, 'pki', 'sa.pub') },
     drawn: join(root, 'drawn.json'),
+    ranges: join(root, 'ranges.json'),
     egress: join(root, 'egress.json'),
     egressSocket: join(root, 'egress.sock'),
     resolver: join(root, 'resolv.conf'),

@@ -29,6 +29,8 @@ export interface WantedObject {
   readonly object: Pick<KubeObject, 'metadata'> & Readonly<Record<string, unknown>>;
   /** Whether administrators may edit it: it is then only created. */
   readonly isEditable?: boolean;
+  /** Those of its fields that no update can change. An object that differs in them is deleted first. */
+  readonly immutable?: object;
 }
 
 const apiGroup = 'rbac.authorization.k8s.io';

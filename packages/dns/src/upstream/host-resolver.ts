@@ -7,18 +7,21 @@ export interface HostResolverOptions {
   readonly resolvConf: string;
   /** A server on this machine must not forward queries to itself. */
   readonly ownAddress?: string | undefined;
+  /** Lower-case name → addresses, which override the hosts file. Default: none. */
+  readonly names?: ReadonlyMap<string, readonly string[]> | undefined;
 }
 
 export function hostResolver({
   resolvConf,
   ownAddress,
+  names,
 }: HostResolverOptions): Pick<ForwarderOptions, 'servers' | 'hosts'> {
   const servers = followFile(resolvConf, (text) => {
     const named = parseResolverFile(text).servers;
     // The C library's default.
     return (named.length > 0 ? named : ['127.0.0.1']).filter((server) => server !== ownAddress);
   });
-  return { servers, hosts: followFile('/etc/hosts', parseHosts) };
+  return { servers, hosts: followFile('/etc/hosts', (text) => new Map([...parseHosts(text), ...(names ?? [])])) };
 }
 
 function parseHosts(text: string): ReadonlyMap<string, readonly string[]> {

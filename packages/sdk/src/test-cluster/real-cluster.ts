@@ -2,7 +2,7 @@
  * The process of `startCluster({ pods: 'real' })`: the supervisor of `flotilla up` on a temporary directory. It stops the cluster and
  * removes the directory when its parent sends a message or is gone.
  */
-import { randomBytes, randomInt } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,6 @@ import type { ProcessMessage, RealClusterOptions } from './process-host.ts';
 
 /** Name, ports and loopback addresses are chosen at random, so that test files can run side by side. */
 function drawConfig({ nodes, imageFallback }: RealClusterOptions): object {
-  const net = `127.${randomInt(32, 255)}`;
   return {
     name: `test-${randomBytes(4).toString('hex')}`,
     processes: 'one',
@@ -27,11 +26,6 @@ function drawConfig({ nodes, imageFallback }: RealClusterOptions): object {
     kubelets: Array.from({ length: nodes }, (_, i) => ({ name: `node-${i + 1}` })),
     // A busy test machine must not make a node look dead.
     nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 },
-    network: {
-      podRange: `${net}.0.0/17`,
-      serviceRange: `${net}.128.0/18`,
-      loadBalancerRange: `${net}.${randomInt(192, 256)}.0/24`,
-    },
   };
 }
 

@@ -6,31 +6,31 @@ import {
   allEnded,
   codeOf,
   endAll,
+  ipAddressIn,
   messageOf,
   silentLogger,
 } from '@flotilla/base';
 import { startEgress } from '@flotilla/network';
 import type { StepRunner } from '@flotilla/oci/build';
 import { createStepRunner, gatewayOf, tryClusterNamespaces } from '@flotilla/runtime';
-import { gateway, gatewayCidr } from '../../spec.ts';
+import { freeNodeRange } from '../../config/ranges.ts';
 import { startHostDns } from './host-dns.ts';
-
-const stepAddress = gateway.host.replace(/\d+$/, '2');
 
 /** @throws OperatingError `SANDBOX_UNAVAILABLE` */
 export async function openBuildSandbox(options: {
   readonly clock: Clock;
   readonly report: (line: string) => void;
 }): Promise<StepRunner> {
-  const trial = await tryClusterNamespaces({ startsPod: false });
+  const [trial, range] = await Promise.all([tryClusterNamespaces({ startsPod: false }), freeNodeRange()]);
   if (!trial.works) throw new OperatingError('SANDBOX_UNAVAILABLE', `no sandbox: ${trial.reason}; ${trial.remedy}`);
   const { namespaces } = trial;
+  const router = ipAddressIn(range, 1);
   const context = { clock: options.clock, logger: silentLogger };
   const endings: EndStep[] = [];
 
   const connectEgress = async (): Promise<void> => {
     try {
-      const egress = await startEgress({ ...context, gateway: gatewayOf(namespaces), clusterRanges: [gatewayCidr] });
+      const egress = await startEgress({ ...context, gateway: gatewayOf(namespaces), clusterRanges: [range] });
       endings.push(() => egress.close());
     } catch (error) {
       if (codeOf(error) !== 'EGRESS_FAILED') throw error;
@@ -42,10 +42,10 @@ export async function openBuildSandbox(options: {
 
   const runner = createStepRunner({
     namespaces,
-    address: stepAddress,
-    router: gateway.host,
+    address: ipAddressIn(range, 2),
+    router,
     async connect() {
-      const resolving = startHostDns(namespaces, context).then((dns) => {
+      const resolving = startHostDns(namespaces, { ...context, address: router }).then((dns) => {
         endings.push(dns.close);
         return dns.settings();
       });

@@ -49,7 +49,7 @@ function dnsService({ address, servers }: ClusterDns): readonly WantedObject[] {
     endpoints: servers.map((server) => ({ addresses: [server], conditions: { ready: true } })),
   };
   return [
-    { type: services, object: service },
+    { type: services, object: service, immutable: { spec: { clusterIP: address } } },
     { type: endpointSlices, object: slice },
   ];
 }

@@ -1,6 +1,6 @@
 /**
  * Makes a local cluster reachable from the user's machine: the API at one address, LoadBalancer Services at addresses of
- * their own, node ports at 127.0.0.1, and Ingresses at the last address of the load balancers' range.
+ * their own, node ports at 127.0.0.1, and Ingresses at the last address of the load balancers' range and at 127.0.0.1.
  */
 import type { Server } from 'node:net';
 import { hostname } from 'node:os';
@@ -8,6 +8,7 @@ import { serviceCidrs } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
 import { type ListenAddress, defaultEgressLimits, startBalancer } from '@flotilla/network';
+import type { GatewayRole } from '../../spec.ts';
 import { type Component, type ComponentContext, type Shared, adminApi, provided } from '../component.ts';
 import { keepObjects } from '../ensure-object.ts';
 
@@ -38,22 +39,23 @@ export interface HostProxyOptions {
   readonly nodes: readonly string[];
 }
 
-/** Serves load balancers and node ports on this machine. With the process runtime the nodes' own proxies do that. */
+/** Serves load balancers and node ports on this machine. */
 export const hostProxy: Component<HostProxyOptions> = {
   async start({ nodes }, context) {
     const { startProxy } = await import('@flotilla/proxy');
     const options = { nodeName: hostname(), hostPortNodes: nodes, client: adminApi(context), logger: context.logger() };
-    const proxy = await startProxy({ ...options, clusterNetwork: clusterNetworkOf(context).access });
+    const proxy = await startProxy({ ...options, clusterNetwork: context.shared.clusterNetwork?.access ?? ownNetwork });
     return { close: () => proxy.close() };
   },
 };
 
 export interface HostIngressOptions {
   readonly address: string;
+  readonly localhostPorts: GatewayRole['ingressPorts'];
 }
 
 export const hostIngress: Component<HostIngressOptions> = {
-  async start({ address }, context) {
+  async start(options, context) {
     const [{ startIngress }, { defaultIngressClass }] = await Promise.all([
       import('@flotilla/ingress'),
       import('../../node/objects.ts'),
@@ -61,7 +63,7 @@ export const hostIngress: Component<HostIngressOptions> = {
     const client = adminApi(context);
     const network = context.shared.clusterNetwork?.access ?? ownNetwork;
     const logger = context.logger();
-    const ingress = await startIngress({ client, address, httpPort: 80, httpsPort: 443, network, logger });
+    const ingress = await startIngress({ ...options, client, httpPort: 80, httpsPort: 443, network, logger });
     const ingressClass = await keepObjects([defaultIngressClass], context);
     return { close: () => endAll([() => ingressClass.close(), () => ingress.close()]) };
   },

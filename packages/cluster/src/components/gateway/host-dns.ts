@@ -12,7 +12,6 @@ import {
 } from '@flotilla/base';
 import { hostResolver, startDnsRelay } from '@flotilla/dns';
 import type { OwnedNamespaces } from '@flotilla/runtime';
-import { gateway } from '../../spec.ts';
 import { replaceFile } from '../../state/state-directory.ts';
 
 const resolvConf = '/etc/resolv.conf';
@@ -22,6 +21,10 @@ const pollMs = 2000;
 export interface HostDnsOptions {
   /** The nodes' resolv.conf. It gets the gateway as its name server, and the machine's search domains and options. */
   readonly resolverFile: string;
+  /** The gateway's address. */
+  readonly address: string;
+  /** Name → addresses, besides those of the machine's hosts file. Default: none. */
+  readonly names?: ReadonlyMap<string, readonly string[]>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -29,13 +32,13 @@ export interface HostDnsOptions {
 /** Answers queries at the gateway's address. `settings` names it as the name server. */
 export async function startHostDns(
   namespaces: OwnedNamespaces,
-  { clock, logger }: Omit<HostDnsOptions, 'resolverFile'>,
+  { address, names, clock, logger }: Omit<HostDnsOptions, 'resolverFile'>,
 ) {
   const ofMachine = followFile(resolvConf, parseResolverFile);
-  const place = { host: gateway.host, port: 53 };
+  const place = { host: address, port: 53 };
   const sockets = { datagrams: await namespaces.listenDatagrams(place), server: await namespaces.listen(place) };
-  const close = startDnsRelay(sockets, { ...hostResolver({ resolvConf }), clock, logger });
-  return { settings: () => ({ ...ofMachine(), servers: [gateway.host] }), close };
+  const close = startDnsRelay(sockets, { ...hostResolver({ resolvConf, names }), clock, logger });
+  return { settings: () => ({ ...ofMachine(), servers: [address] }), close };
 }
 
 export async function relayHostDns(namespaces: OwnedNamespaces, options: HostDnsOptions): Promise<EndStep> {

@@ -20,10 +20,11 @@ import {
   serviceRangeRoutes,
   tryClusterNamespaces,
 } from '@flotilla/runtime';
-import { type NetworkSpec, gateway, gatewayCidr } from '../../spec.ts';
+import { type GatewayRole, type NetworkSpec, gatewayApiPort } from '../../spec.ts';
 import { type StateDirectory, replaceFile, stateDirectoryAt } from '../../state/state-directory.ts';
 import { type Component, SandboxUnavailableError } from '../component.ts';
 import { relayHostDns } from './host-dns.ts';
+import { forwardHostPort, hostName } from './host-ports.ts';
 
 /** The addresses inside the cluster namespaces. Kept namespaces are recognized by its JSON, so the order of its fields matters. */
 interface SandboxNetwork extends Pick<NetworkSpec, 'ipv6' | 'dns'> {
@@ -31,7 +32,7 @@ interface SandboxNetwork extends Pick<NetworkSpec, 'ipv6' | 'dns'> {
   readonly nodes: NodeNetworksOptions['nodes'];
 }
 
-export interface NamespacesOptions {
+export interface NamespacesOptions extends Required<Pick<NetworkSpec, 'gateway'>>, Pick<GatewayRole, 'hostAccess'> {
   readonly network: SandboxNetwork;
   readonly loadBalancerCidr: string | undefined;
   readonly stateDirectory: string;
@@ -42,7 +43,7 @@ export interface NamespacesOptions {
 export const clusterNamespaces: Component<NamespacesOptions> = {
   /** @throws SandboxUnavailableError, leaving nothing behind; OperatingError `KEPT_PODS_ELSEWHERE` */
   async start(options, context) {
-    const { network } = options;
+    const { network, gateway, hostAccess } = options;
     const [state, clock, logger] = [stateDirectoryAt(options.stateDirectory), context.clock, context.logger()];
     const namespaces = adopt(options, state) ?? (await create(options, state, clock));
     const endings: EndStep[] = [() => namespaces.close()];
@@ -51,7 +52,10 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
       // These run programs, while the socket helper starts for the listeners.
       const connecting = connectPods(namespaces, options, { clock, logger });
       endings.unshift(async () => (await connecting).close?.());
-      const apiListener = await namespaces.listen(gateway);
+      const [apiListener] = await Promise.all([
+        namespaces.listen({ host: gateway.address, port: gatewayApiPort }),
+        namespaces.run(addAddresses, [hostAccess.address, ...(network.dns?.servers ?? [])]),
+      ]);
       const toKubelets = await startConnectProxy({
         socketPath: state.egressSocket,
         dial: (to) => access.dial(to),
@@ -61,7 +65,10 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
       const toRegistries = await startConnectProxy({ socketPath: state.registriesSocket, dial: dialForPull, logger });
       endings.unshift(() => toRegistries.close());
       replaceFile(state.egress, egressSelectorConfiguration(toKubelets.socketPath));
-      endings.unshift(await relayHostDns(namespaces, { resolverFile: state.resolver, clock, logger }));
+      const dns = { address: gateway.address, names: new Map([[hostName, [hostAccess.address]]]) };
+      endings.unshift(await relayHostDns(namespaces, { ...dns, resolverFile: state.resolver, clock, logger }));
+      for (const port of hostAccess.ports)
+        endings.unshift(await forwardHostPort(namespaces, { host: hostAccess.address, port }, logger));
       const { limitation, hasNftables } = await connecting;
       const enterNode = (name: string) => enterNetwork({ identity, network: nodeNetwork(identity.pid, name) });
       const output = {
@@ -71,7 +78,7 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
         enterGateway: enterNetwork({ identity, network: namespaces.network }),
         enterNode: Object.fromEntries(network.nodes.map(({ name }) => [name, enterNode(name)])),
       };
-      const routeServiceCidrs = serviceRangeRoutes(namespaces, nodeNetworksOf(network));
+      const routeServiceCidrs = serviceRangeRoutes(namespaces, nodeNetworksOf(options));
       return {
         outputs: { namespaces: output },
         shared: {
@@ -96,12 +103,12 @@ function adopt({ network, keepPods }: NamespacesOptions, state: StateDirectory):
   if (!kept || kept.layout === JSON.stringify(network)) return kept?.namespaces;
   throw new OperatingError(
     'KEPT_PODS_ELSEWHERE',
-    'the kept pods live in a network that was made for other `kubelets`, `dns` or `dualStack`: ' +
+    'the kept pods live in a network that was made for other `kubelets`, `dns`, ranges or `dualStack`: ' +
       'undo that change of the config, or start once without `nodes.keepPods`, which restarts all pods',
   );
 }
 
-const addAddresses = 'for address; do ip address add "$address/32" dev nodes || exit 1; done';
+const addAddresses = 'for address; do ip address replace "$address/32" dev nodes || exit 1; done';
 
 async function create(options: NamespacesOptions, state: StateDirectory, clock: Clock): Promise<OwnedNamespaces> {
   const { network, keepPods } = options;
@@ -110,8 +117,7 @@ async function create(options: NamespacesOptions, state: StateDirectory, clock: 
   if (!trial.works) throw new SandboxUnavailableError(trial);
   const { namespaces } = trial;
   try {
-    await createNodeNetworks(namespaces, nodeNetworksOf(network));
-    await namespaces.run(addAddresses, network.dns?.servers ?? []);
+    await createNodeNetworks(namespaces, nodeNetworksOf(options));
     if (!keepPods) return namespaces;
     return await keepNamespaces({ namespaces, layout: JSON.stringify(network) }, state.keptNamespaces);
   } catch (error) {
@@ -119,18 +125,23 @@ async function create(options: NamespacesOptions, state: StateDirectory, clock: 
   }
 }
 
-function nodeNetworksOf({ nodes, serviceRange: serviceCidr, ipv6 }: SandboxNetwork): NodeNetworksOptions {
-  return { nodes, gateway: gatewayCidr, serviceCidr, ipv6 };
+function nodeNetworksOf({
+  network: { nodes, serviceRange: serviceCidr, ipv6 },
+  gateway,
+}: NamespacesOptions): NodeNetworksOptions {
+  return { nodes, gateway: `${gateway.address}/${gateway.prefixLength}`, serviceCidr, ipv6 };
 }
 
 /** Connects pods to the outside and to load balancers. A cluster is of use without that, so a failure is only reported. */
 async function connectPods(
   namespaces: OwnedNamespaces,
-  { network, loadBalancerCidr }: NamespacesOptions,
+  options: NamespacesOptions,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<{ readonly close?: EndStep; readonly limitation?: string; readonly hasNftables: boolean }> {
+  const { network, loadBalancerCidr } = options;
+  const clusterRanges = rangesOf(nodeNetworksOf(options));
   const [egress, isRouted] = await Promise.all([
-    startEgress({ gateway: gatewayOf(namespaces), clusterRanges: rangesOf(network), clock, logger }).catch(messageOf),
+    startEgress({ gateway: gatewayOf(namespaces), clusterRanges, clock, logger }).catch(messageOf),
     loadBalancerCidr &&
       routeLoadBalancers(namespaces, network.nodes, loadBalancerCidr).then(
         () => true,
@@ -149,9 +160,9 @@ async function connectPods(
   return { hasNftables, close: () => egress.close(), ...(egress.provider === 'built-in' && { limitation }) };
 }
 
-function rangesOf({ serviceRange, nodes, ipv6 }: SandboxNetwork): readonly string[] {
+function rangesOf({ gateway, serviceCidr, nodes, ipv6 }: NodeNetworksOptions): readonly string[] {
   const pods = nodes.flatMap((node) => [node.podCidr, ...(node.ipv6 ? [node.ipv6.podCidr] : [])]);
-  return [gatewayCidr, serviceRange, ...pods, ...(ipv6 ? [ipv6.gateway, ipv6.serviceCidr] : [])];
+  return [gateway, serviceCidr, ...pods, ...(ipv6 ? [ipv6.gateway, ipv6.serviceCidr] : [])];
 }
 
 /** As JSON, which is valid YAML. */
