@@ -40,7 +40,7 @@ export interface UpCommandOptions {
 }
 
 /** The live view has room for few addresses; `flotilla url` shows the others. */
-const maxBalancersInSight = 3;
+const maxUrlsInSight = 3;
 
 export async function runUp(options: UpCommandOptions): Promise<void> {
   const { configFile, stateDir, apply, env, signal } = options;
@@ -139,8 +139,8 @@ interface ShowOptions extends Omit<UpCommandOptions, 'screen'> {
 async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> {
   const { name, greeting, state, admin, processes } = cluster;
   const { screen, following, signal } = options;
-  const { followLoadBalancers } = await import('../view/load-balancers.ts');
-  const balancers = await followLoadBalancers(following, { api: admin.api, clock: systemClock, print: screen.print });
+  const { followUrls } = await import('../view/urls.ts');
+  const urls = await followUrls(following, { api: admin.api, clock: systemClock, print: screen.print });
   const steps = nextSteps(cluster, options);
   const logs = `Logs: ${pathWord(state.root)}/logs`;
   const { startDashboardProxy } = await import('./dashboard-proxy.ts');
@@ -152,7 +152,7 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   const { runLiveView } = await import('../view/live-view.ts');
   const frame = () => ({
     cluster: name,
-    footer: [...balancers().slice(0, maxBalancersInSight), dashboard, `${logs}. In another terminal:`, ...steps],
+    footer: [...urls().slice(0, maxUrlsInSight), dashboard, `${logs}. In another terminal:`, ...steps],
   });
   await runLiveView({ admin, screen, frame, processes, clock: systemClock, signal }).finally(proxy.close);
 }

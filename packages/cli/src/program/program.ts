@@ -211,12 +211,13 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
       });
     });
 
-  withKube(program.command('url <service>'))
-    .description('print the URL at which a Service is reachable from this machine')
-    .action((name: string, flags: KubeFlags) =>
+  withKube(program.command('url [name]'))
+    .description('print the URL at which NAME, service/NAME or ingress/NAME answers; without a name, list all')
+    .action((name: string | undefined, flags: KubeFlags) =>
       connected(flags, async (connection) => {
-        const { serviceUrls } = await import('../view/service-url.ts');
-        say(await serviceUrls(connection, { namespace: flags.namespace, name }));
+        const { allUrls, urlsOf } = await import('../commands/url.ts');
+        const scope = { connection, namespace: flags.namespace };
+        say(await (name === undefined ? allUrls(scope) : urlsOf(scope, name)));
       }),
     );
 

@@ -1,0 +1,125 @@
+/** `flotilla url`: where Services and Ingresses answer on this machine. */
+import type { Event, Ingress, KubeObject, Service } from '@flotilla/api';
+import { ingressUrls, portUrl, serviceProblem, serviceUrls } from '@flotilla/api/urls';
+import { OperatingError, dialTcp, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { type KubeConnection, successful } from '@flotilla/sdk';
+import { ingressLine, serviceLine } from '../view/urls.ts';
+
+/** An address that does not answer within this time is not served on this machine. */
+const dialTimeoutMs = 2000;
+/** An object that was just created gets this long for its address. */
+const addressTimeoutMs = 5000;
+const pollMs = 100;
+
+interface Scope {
+  readonly connection: KubeConnection;
+  readonly namespace: string;
+}
+
+type Finding = { readonly urls: readonly string[] } | { readonly problem: string; readonly isPending?: boolean };
+
+/** A line for each Ingress and Service of the namespace that has a URL. @throws OperatingError `NOT_SERVED_HERE` if none has */
+export async function allUrls(scope: Scope): Promise<string> {
+  const lines = [
+    ...(await list<Ingress>(scope, 'ingresses')).flatMap((one) => ingressLine(one) ?? []),
+    ...(await list<Service>(scope, 'services')).flatMap((one) => serviceLine(one) ?? []),
+  ];
+  if (lines.length > 0) return lines.join('\n');
+  const message = `nothing in namespace ${scope.namespace} has a URL: create an Ingress, or a Service of type LoadBalancer`;
+  throw new OperatingError('NOT_SERVED_HERE', message);
+}
+
+/**
+ * A line for each port of a Service, or each path of an Ingress, that answers.
+ * @param target `service/NAME`, `ingress/NAME`, or a name: then a Service that is exposed comes before an Ingress
+ * @throws OperatingError `NOT_SERVED_HERE` with what would help; `INVALID_OPTIONS`
+ */
+export async function urlsOf(scope: Scope, target: string): Promise<string> {
+  const deadlineMs = systemClock.monotonicMs() + addressTimeoutMs;
+  for (;;) {
+    const found = await find(scope, target);
+    if ('urls' in found) return found.urls.join('\n');
+    if (found.isPending !== true || systemClock.monotonicMs() > deadlineMs)
+      throw new OperatingError('NOT_SERVED_HERE', found.problem);
+    await sleep(systemClock, pollMs);
+  }
+}
+
+async function find(scope: Scope, target: string): Promise<Finding> {
+  const [, asService, asIngress, name] =
+    /^(?:(svc|services?)\/|(ing|ingress|ingresses)\/)?([\w.-]+)$/u.exec(target) ?? [];
+  if (name === undefined)
+    throw new OperatingError('INVALID_OPTIONS', `"${target}" is not NAME, service/NAME or ingress/NAME`);
+  const [service] = asIngress ? [] : await list<Service>(scope, 'services', `metadata.name=${name}`);
+  const isExposed = service?.spec.type === 'LoadBalancer' || service?.spec.type === 'NodePort';
+  const [ingress] = asService || isExposed ? [] : await list<Ingress>(scope, 'ingresses', `metadata.name=${name}`);
+  if (ingress) return ofIngress(scope, ingress);
+  if (service) return ofService(scope, service);
+  return {
+    problem: `${asService ?? asIngress ?? 'service or ingress'} "${name}" not found in namespace ${scope.namespace}`,
+  };
+}
+
+async function ofService(scope: Scope, service: Service): Promise<Finding> {
+  const [published, problem] = [serviceUrls(service), serviceProblem(service)];
+  const urls = await answering(published.length > 0 || problem !== undefined ? published : unpublishedUrls(service));
+  // Scripts expect one URL for a port, however many addresses it has.
+  const ports = urls.map((url) => new URL(url).port);
+  if (urls.length > 0) return { urls: urls.filter((_, i) => ports.indexOf(ports[i] ?? '') === i) };
+  const silent = `service ${service.metadata.name} does not answer on this machine`;
+  if (problem !== undefined) return { problem: `${silent}: ${problem}` };
+  if (published.length > 0) return { problem: `${silent}: does it have a TCP port and a ready pod?` };
+  if (service.spec.type !== 'LoadBalancer')
+    return { problem: `${silent}: give it \`type: LoadBalancer\`, or an Ingress` };
+  return { problem: `${silent}: ${(await lastWarning(scope, service)) ?? 'it has no address'}`, isPending: true };
+}
+
+/** Cluster IPs are addresses of this machine where they are loopback addresses. Only a local cluster publishes node ports. */
+function unpublishedUrls({ spec: { type, clusterIP = '', ports = [] } }: Service): readonly string[] {
+  if (type === 'LoadBalancer') return [];
+  return ports.flatMap((port) => {
+    if (clusterIP.startsWith('127.')) return portUrl(port, { host: clusterIP, port: port.port });
+    return port.nodePort === undefined ? [] : portUrl(port, { host: '127.0.0.1', port: port.nodePort });
+  });
+}
+
+async function ofIngress(scope: Scope, ingress: Ingress): Promise<Finding> {
+  const published = ingressUrls(ingress);
+  const urls = await answering(published);
+  if (urls.length > 0) return { urls: urls.map((url) => new URL(url).href) };
+  const [first] = ingress.status?.loadBalancer?.ingress ?? [];
+  const where = first ? `does not answer at ${published[0]}` : 'has no address';
+  const resolves = first?.ip && !first.ip.startsWith('127.') ? `does its host resolve to ${first.ip}, and ` : '';
+  const why = (await lastWarning(scope, ingress)) ?? `${resolves}does its controller run (\`flotilla addons list\`)?`;
+  return { problem: `ingress ${ingress.metadata.name} ${where}: ${why}`, isPending: !first };
+}
+
+async function answering(urls: readonly string[]): Promise<readonly string[]> {
+  const tried = urls.map(async (url) => {
+    const { protocol, hostname, port } = new URL(url);
+    if (protocol === 'udp:') return [];
+    // Browsers and curl resolve these names themselves; the system's resolver may not.
+    const host = /(^|\.)localhost$/u.test(hostname) ? '127.0.0.1' : hostname.replace(/[[\]]/gu, '');
+    const place = { host, port: Number(port) || (protocol === 'https:' ? 443 : 80) };
+    const socket = await dialTcp(place, { signal: timeoutSignal(dialTimeoutMs) }).catch(() => undefined);
+    socket?.destroy();
+    return socket ? [url] : [];
+  });
+  return (await Promise.all(tried)).flat();
+}
+
+async function lastWarning(scope: Scope, { metadata }: KubeObject): Promise<string | undefined> {
+  const selector = `involvedObject.uid=${metadata.uid},type=Warning,reason!=AnnotationsIgnored`;
+  const warnings = await list<Event>(scope, 'events', selector);
+  return warnings.toSorted((a, b) => (a.lastTimestamp ?? '').localeCompare(b.lastTimestamp ?? '')).at(-1)?.message;
+}
+
+async function list<T>(
+  { connection, namespace }: Scope,
+  resource: 'services' | 'ingresses' | 'events',
+  selector = '',
+): Promise<readonly T[]> {
+  const group = resource === 'ingresses' ? '/apis/networking.k8s.io/v1' : '/api/v1';
+  const path = `${group}/namespaces/${encodeURIComponent(namespace)}/${resource}?fieldSelector=${encodeURIComponent(selector)}`;
+  return (successful(await connection.send({ method: 'GET', path })) as { readonly items: readonly T[] }).items;
+}
