@@ -51,6 +51,7 @@ export function startCompaction(keyspace: Keyspace, { from, to }: { from: number
     step(goesOn) {
       compactionObserver?.sliceBegan();
       const isDone = step(goesOn);
+      history.dropEmptied();
       compactionObserver?.sliceEnded();
       if (isDone) compactionObserver?.ended();
       return isDone;

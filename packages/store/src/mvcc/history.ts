@@ -100,6 +100,8 @@ export class History {
   /** Pages whose current content the archive lacks, in the order in which they first changed. */
   readonly #dirty = new Set<PageState>();
   #deleted: Revision[] = [];
+  /** The indexes of the pages that `clean` has emptied, ascending. */
+  #emptied: number[] = [];
   #dirtyBytes = 0;
 
   constructor(options: { archive?: PageArchive | undefined; cacheBytes?: number } = {}) {
@@ -189,7 +191,7 @@ export class History {
     return !page.isOpen && page.deadCount * 2 >= page.recordCount;
   }
 
-  /** Takes dead records out of a closed page, which is deleted when none is left. Pages are cleaned in the order of `sparsePages`. */
+  /** Takes dead records out of a closed page, in the order of `sparsePages`. Call `dropEmptied` before pages are read again. */
   clean({ name, takesTombstones }: SparsePage, isAlive: (record: RecordCursor) => boolean): void {
     const index = this.#indexOf(name);
     const page = this.#pages[index] as PageState;
@@ -207,11 +209,21 @@ export class History {
     page.recordCount = kept.length;
     page.deadCount = keptTombstones;
     page.keptTombstones = keptTombstones;
-    if (kept.length === 0) return this.#remove(index);
+    if (kept.length === 0) return this.#remove(page, index);
     page.buffer = Buffer.concat(kept);
     page.length = page.buffer.length;
     this.#dirtyBytes += page.length;
     this.#touch(page);
+  }
+
+  /** Takes the emptied pages out together: one by one, each would move all later pages. */
+  dropEmptied(): void {
+    const [first, last] = [this.#emptied[0], this.#emptied.at(-1)];
+    if (first === undefined || last === undefined) return;
+    let end = first;
+    for (const page of this.#pages.slice(first, last)) if (page.recordCount > 0) this.#pages[end++] = page;
+    this.#pages.splice(end, last + 1 - end);
+    this.#emptied = [];
   }
 
   /**
@@ -291,13 +303,13 @@ export class History {
     if (this.#archive) this.#dirty.add(page);
   }
 
-  #remove(index: number): void {
-    const [page] = this.#pages.splice(index, 1);
-    if (page?.isInArchive === true) {
+  #remove(page: PageState, index: number): void {
+    this.#emptied.push(index);
+    if (page.isInArchive) {
       this.#deleted.push(page.name);
       this.#dirtyBytes += deletionBytes;
     }
-    if (page) this.#dirty.delete(page);
+    this.#dirty.delete(page);
   }
 
   #resident(page: PageState): Uint8Array {
