@@ -8,7 +8,10 @@ import type { KubeObject, NamedMeta } from './object.ts';
 export function deepEqual(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (Array.isArray(a)) {
-    return Array.isArray(b) && a.length === b.length && a.every((item, index) => deepEqual(item, b[index]));
+    if (!Array.isArray(b) || a.length !== b.length) return false;
+    // A closure here would make every call allocate its context.
+    for (let index = 0; index < a.length; index++) if (!deepEqual(a[index], b[index])) return false;
+    return true;
   }
   if (!isRecord(a) || !isRecord(b)) return false;
   // Unlike `Object.keys`, `for…in` allocates nothing, and V8 reads the object's own values without a lookup.

@@ -30,7 +30,8 @@ function create(changes: Partial<WriteRequest> = {}): { object: KubeObject; warn
 
 t.test('pods of one template share their managers, and each has its own identity and warnings', async (t) => {
   const [a, b] = [create(), create()];
-  t.equal(a.object.metadata.managedFields, b.object.metadata.managedFields);
+  const [one, other] = [a, b].map(({ object }) => object.metadata.managedFields?.[0]?.fieldsV1);
+  t.ok(one !== undefined && one === other);
   t.not(a.object.metadata.name, b.object.metadata.name);
   t.not(a.object.metadata.uid, b.object.metadata.uid);
   t.strictSame([a.warnings, b.warnings], [['unknown field "spec.typo"'], ['unknown field "spec.typo"']]);

@@ -9,7 +9,7 @@
  *     f:NAME    a field of an object            k:{"name":"web"}   an item of a list of objects, by its keys
  *     v:"x"     a value in a list that is a set  i:3                an item by its index
  */
-import { createBoundedMap, isRecord } from '@flotilla/base';
+import { isRecord } from '@flotilla/base';
 
 export interface FieldSet {
   /** Whether the place itself belongs to the set, not only places inside it. */
@@ -21,8 +21,8 @@ const noChildren: ReadonlyMap<string, FieldSet> = new Map();
 export const emptySet: FieldSet = { member: false, children: noChildren };
 export const memberAlone: FieldSet = { member: true, children: noChildren };
 
-export function isEmptySet({ member, children }: FieldSet): boolean {
-  return !member && children.size === 0;
+export function isEmptySet(set: FieldSet): boolean {
+  return !set.member && !(set instanceof JsonSet) && set.children.size === 0;
 }
 
 /** A set of places inside one; children that are empty are left out. */
@@ -55,11 +55,12 @@ export function difference(a: FieldSet, b: FieldSet): FieldSet {
 /** Returns the paths in `a` that are neither in `b` nor inside a member of `b`. */
 export function outside(a: FieldSet, b: FieldSet): FieldSet {
   if (b.member) return emptySet;
-  if (isEmptySet(a) || isEmptySet(b)) return a;
-  const children = [...a.children].map(([element, child]): [string, FieldSet] => {
-    return [element, outside(child, b.children.get(element) ?? emptySet)];
-  });
-  return setOf(a.member, children);
+  let children: Map<string, FieldSet> | undefined;
+  for (const [element, taken] of b.children) {
+    const child = a.children.get(element);
+    if (child) (children ??= new Map(a.children)).set(element, outside(child, taken));
+  }
+  return children ? setOf(a.member, children) : a;
 }
 
 export function intersection(a: FieldSet, b: FieldSet): FieldSet {
@@ -78,40 +79,67 @@ export function* membersOf({ children }: FieldSet, path: readonly string[] = [])
 
 type FieldsV1 = { readonly [element: string]: FieldsV1 };
 
-/** The JSON of each set in `recentSets`. */
-const recentJson = new WeakMap<FieldSet, FieldsV1>();
-/** Sets by the text of their JSON. The pods of one template have the same, and most writes leave them as they are. */
-const recentSets = createBoundedMap<string, FieldSet>(256);
-const recentTextMaxLength = 4096;
+/** A set in canonical JSON. Most writes look at a small part of it, so the rest is neither read nor written anew. */
+class JsonSet implements FieldSet {
+  readonly member: boolean;
+  readonly json: FieldsV1;
+  #children: Map<string, FieldSet> | undefined;
 
-/** The JSON of a set, its elements in order, so that equal sets have equal texts. */
-export function fieldsV1Of(set: FieldSet): FieldsV1 {
-  return recentJson.get(set) ?? jsonOf(set);
+  /** @param json has at least one element */
+  constructor(json: FieldsV1) {
+    this.member = json['.'] !== undefined;
+    this.json = json;
+  }
+
+  get children(): ReadonlyMap<string, FieldSet> {
+    if (this.#children) return this.#children;
+    this.#children = new Map();
+    for (const element in this.json) {
+      const inner = this.json[element] ?? noFields;
+      if (element !== '.') this.#children.set(element, hasKeys(inner) ? new JsonSet(inner) : memberAlone);
+    }
+    return this.#children;
+  }
 }
 
 const noFields: FieldsV1 = {};
+const elementPattern = /^[fvki]:/u;
 
-function jsonOf({ member, children }: FieldSet): FieldsV1 {
+function hasKeys(value: object): boolean {
+  for (const _ in value) return true;
+  return false;
+}
+
+/** True if `fieldsV1Of` would write the value like this. */
+function isCanonical(value: unknown): value is FieldsV1 {
+  if (!isRecord(value)) return false;
+  let previous = '';
+  for (const element in value) {
+    const inner = value[element];
+    if (element <= previous || !isCanonical(inner)) return false;
+    if (element === '.' ? hasKeys(inner) : !elementPattern.test(element)) return false;
+    previous = element;
+  }
+  return previous !== '.';
+}
+
+/** The JSON of a set, its elements in order, so that equal sets have equal texts. */
+export function fieldsV1Of(set: FieldSet): FieldsV1 {
+  if (set instanceof JsonSet) return set.json;
+  const { member, children } = set;
   if (children.size === 0) return noFields;
   const fields: Record<string, FieldsV1> = {};
   if (member) fields['.'] = noFields;
+  const elements = [...children.keys()];
   // Every element has a prefix, so none is `__proto__`.
-  for (const element of [...children.keys()].sort()) fields[element] = jsonOf(children.get(element) ?? emptySet);
+  for (const element of elements.sort()) fields[element] = fieldsV1Of(children.get(element) ?? emptySet);
   return fields;
 }
 
 /** @returns undefined for JSON of any other form. */
 export function setOfFieldsV1(value: unknown): FieldSet | undefined {
-  if (!isRecord(value)) return undefined;
-  const text = JSON.stringify(value);
-  const known = recentSets.get(text);
-  if (known) return known;
-  const set = placesIn(value, { isRoot: true });
-  if (set && text.length <= recentTextMaxLength) {
-    recentSets.set(text, set);
-    recentJson.set(set, jsonOf(set));
-  }
-  return set;
+  if (isCanonical(value) && hasKeys(value) && value['.'] === undefined) return new JsonSet(value);
+  return isRecord(value) ? placesIn(value, { isRoot: true }) : undefined;
 }
 
 function placesIn(
@@ -122,7 +150,7 @@ function placesIn(
   const children: [string, FieldSet][] = [];
   for (const [element, inner] of entries) {
     if (element === '.') continue;
-    const child = /^[fvki]:/u.test(element) && isRecord(inner) ? placesIn(inner, { isRoot: false }) : undefined;
+    const child = elementPattern.test(element) && isRecord(inner) ? placesIn(inner, { isRoot: false }) : undefined;
     if (!child) return undefined;
     children.push([element, child]);
   }

@@ -65,24 +65,30 @@ function decodeValue(schema: Schema, value: unknown, walk: Walk): unknown {
   switch (schema.type) {
     case 'model':
       return decodeModel(schema, value, walk);
-    case 'list': {
+    case 'list':
       if (!Array.isArray(value)) throw wrongType(schema, value, walk);
-      const items = value.map((item: unknown, index) => decodeItem(schema.items, item, { step: index, walk }));
-      return items.every((item, index) => item === value[index]) ? value : items;
-    }
-    case 'map': {
+      return decodeList(schema.items, value, walk);
+    case 'map':
       if (!isRecord(value)) throw wrongType(schema, value, walk);
-      const keys = Object.keys(value);
-      const items = keys.map((key) => decodeItem(schema.values, value[key], { step: key, walk }));
-      if (keys.every((key, index) => items[index] === value[key])) return value;
-      return Object.fromEntries(keys.map((key, index) => [key, items[index]]));
-    }
+      return decodeMap(schema.values, value, walk);
     default: {
       const decoded = scalarDecoders[schema.type](value);
       if (decoded === undefined) throw wrongType(schema, value, walk);
       return decoded;
     }
   }
+}
+
+function decodeList(schema: Schema, list: readonly unknown[], walk: Walk): unknown {
+  const items = list.map((item, index) => decodeItem(schema, item, { step: index, walk }));
+  return items.every((item, index) => item === list[index]) ? list : items;
+}
+
+function decodeMap(schema: Schema, map: Readonly<Record<string, unknown>>, walk: Walk): unknown {
+  const keys = Object.keys(map);
+  const items = keys.map((key) => decodeItem(schema, map[key], { step: key, walk }));
+  if (keys.every((key, index) => items[index] === map[key])) return map;
+  return Object.fromEntries(keys.map((key, index) => [key, items[index]]));
 }
 
 function decodeItem(

@@ -109,10 +109,12 @@ function newObject(
     return { metadata: sent.metadata, anonymous: () => anonymousObject(request, sent, dependencies) };
   }
   const { clock, keepsManagers } = dependencies;
-  const shared = sharedByTemplate(request, [timestamp(clock.wallMs()), keepsManagers], (asked) =>
+  const template = sharedByTemplate(request, [keepsManagers], (asked) =>
     anonymousObject(asked, sentBy(asked), dependencies),
   );
-  return { metadata: shared.metadata, anonymous: () => shared };
+  const time = timestamp(clock.wallMs());
+  const managedFields = template.metadata.managedFields?.map((entry) => ({ ...entry, time }));
+  return { metadata: template.metadata, anonymous: () => withMetadata(template, { managedFields }) };
 }
 
 /** A new object with its defaults and managers, but without an identity or a generated name. */

@@ -13,17 +13,22 @@ interface Template {
   readonly warnings: readonly string[];
 }
 
-const templates = createBoundedMap<string, Template>(128);
+const templates = createBoundedMap<string, Template>(256);
 const bodyMaxLength = 32 * 1024;
 
-/** Whether other requests are likely to have the same body. Custom resources are left out, because their writes may call webhooks. */
-export function isFromTemplate({ body, decoded, target }: WriteRequest): boolean {
-  return target.kind.codec.isCompiled && !decoded && body.length <= bodyMaxLength && body.includes('"generateName"');
+/**
+ * Whether other requests are likely to have the same body, and the result would differ only in the time of its one manager. Custom
+ * resources are left out, because their writes may call webhooks.
+ */
+export function isFromTemplate({ body, decoded, target: { kind } }: WriteRequest): boolean {
+  if (!kind.codec.isCompiled || kind.resource.strategy.defaultTimes || decoded || body.length > bodyMaxLength)
+    return false;
+  return body.includes('"generateName"') && !body.includes('"managedFields"');
 }
 
 /**
  * Returns the result of `compute` for this request or for an equal one, and repeats its warnings.
- * @param dependencies whatever else `compute` depends on, such as the time
+ * @param dependencies whatever else `compute` depends on
  */
 export function sharedByTemplate(
   request: WriteRequest,
