@@ -6,7 +6,7 @@
 import { startTimer } from '@flotilla/base';
 import type { Attributes } from '../request/attributes.ts';
 
-const periodMs = 50;
+const periodMs = 100;
 const busyCount = 5;
 
 interface Period {
