@@ -7,6 +7,7 @@ export { type Running, type TaskGroup, createTaskGroup } from './async/task-grou
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
 export { type BoundedMap, createBoundedMap, memoized } from './cache/bounded-map.ts';
+export { InFlightMap } from './cache/in-flight-map.ts';
 export { type TtlCache, type TtlCacheOptions, createTtlCache } from './cache/ttl-cache.ts';
 export {
   type BooleanOption,

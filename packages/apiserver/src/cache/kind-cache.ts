@@ -10,7 +10,15 @@
  *
  * Invariants: `objects` is the store's state of the prefix at `revision`; the window holds every event after its start.
  */
-import { type Clock, type Logger, type BoundedMap, createBoundedMap, messageOf, unlessAborted } from '@flotilla/base';
+import {
+  type Clock,
+  InFlightMap,
+  type Logger,
+  type BoundedMap,
+  createBoundedMap,
+  messageOf,
+  unlessAborted,
+} from '@flotilla/base';
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
@@ -68,7 +76,7 @@ export class KindCache implements Subscriber {
   /** Keys whose current value cannot be decoded as an object. */
   readonly #unreadable = new Set<string>();
   /** The objects that this server is writing, by key, until the store reports a change there. */
-  readonly #drafts = new Map<string, Draft>();
+  readonly #drafts = new InFlightMap<string, Draft>();
   /** The keys that were written last. The versions of all others are packed. */
   readonly #recentKeys: BoundedMap<string, Pick<Version, 'key' | 'revision'>>;
   readonly #pack = createPacker();

@@ -5,7 +5,8 @@
 import type { Version } from './version.ts';
 import { queueWake } from './wake-queue.ts';
 
-const frames = new Map<Version, Map<string, Buffer>>();
+/** Replaced and not cleared, for the reason given at `InFlightMap`. */
+let frames = new Map<Version, Map<string, Buffer>>();
 
 /** @param form names everything but the version that the frame depends on. */
 export function sharedFrame(version: Version, form: string, encode: () => Buffer): Buffer {
@@ -13,7 +14,7 @@ export function sharedFrame(version: Version, form: string, encode: () => Buffer
   const known = forms.get(form);
   if (known) return known;
   const frame = encode();
-  if (frames.size === 0) queueWake(() => frames.clear());
+  if (frames.size === 0) queueWake(() => (frames = new Map()));
   frames.set(version, forms.set(form, frame));
   return frame;
 }

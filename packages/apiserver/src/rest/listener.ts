@@ -1,5 +1,5 @@
 /** Serves a REST request: checks its host, runs the filter chain and the route, and sends the response. Any error becomes a Status. */
-import { type Clock, type Logger, messageOf } from '@flotilla/base';
+import { type Clock, InFlightMap, type Logger, messageOf } from '@flotilla/base';
 import { ApiError, type Status, timeout } from '@flotilla/api';
 import type { FrontProxies, HttpHandler, HttpRequest, HttpResponse } from '@flotilla/wire';
 import { requestCredentials } from '../authentication/credentials.ts';
@@ -39,8 +39,8 @@ export interface ListenerOptions {
 export function createListener(options: ListenerOptions): HttpHandler {
   const { logger, signal } = options;
   // A listener for each request would cost time in proportion to the open watches.
-  const running = new Set<() => void>();
-  signal.addEventListener('abort', () => running.forEach((abort) => abort()), { once: true });
+  const running = new InFlightMap<HttpRequest, () => void>();
+  signal.addEventListener('abort', () => [...running.values()].forEach((abort) => abort()), { once: true });
   return (request, response) => {
     serve(options, { request, response, running }).catch((error: unknown) => {
       // The response has already begun, so the only way to report the error is to abort it.
@@ -61,7 +61,7 @@ interface Served {
   readonly request: HttpRequest;
   readonly response: HttpResponse;
   /** Functions that abort the server's running requests. */
-  readonly running: Set<() => void>;
+  readonly running: InFlightMap<HttpRequest, () => void>;
 }
 
 async function serve(options: ListenerOptions, { request, response, running }: Served): Promise<void> {
@@ -71,7 +71,7 @@ async function serve(options: ListenerOptions, { request, response, running }: S
   const abort = (): void => (response.writableFinished ? undefined : controller.abort(clientGone));
   response.on('close', abort);
   response.on('error', abort);
-  running.add(abort);
+  running.set(request, abort);
   const call = new FilteredCall(options.filters, headOf(options, request, controller.signal));
   const filtered = new FilteredRequest(call, resolverOf(options, request));
   let answer: Answer | StreamAnswer;
@@ -99,7 +99,7 @@ async function serve(options: ListenerOptions, { request, response, running }: S
     }
   } finally {
     call.close();
-    running.delete(abort);
+    running.delete(request);
     filtered.complete(answer.code, failure);
   }
 }

@@ -5,7 +5,7 @@
  * Invariant: sent proposals stand in the order of the terms they were sent in. When an entry of a later term is
  * applied, those sent in earlier terms and not applied yet are treated as lost with their leader: they fail at once.
  */
-import type { Clock, Randomness } from '@flotilla/base';
+import { type Clock, InFlightMap, type Randomness } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
 import {
   type Applied,
@@ -67,7 +67,7 @@ export class Proposals {
   #counter = 0;
   #queue: Pending[] = [];
   #queuedBytes = 0;
-  readonly #sent = new Map<number, Pending>();
+  readonly #sent = new InFlightMap<number, Pending>();
   #failed = 0;
 
   constructor(options: ProposalsOptions) {

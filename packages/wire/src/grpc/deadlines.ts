@@ -1,5 +1,5 @@
 /** The deadlines of all calls of a server, behind one timer, because most calls end long before theirs. */
-import { startTimer, type Timer } from '@flotilla/base';
+import { InFlightMap, startTimer, type Timer } from '@flotilla/base';
 
 export interface Expiring {
   /** On the clock of `performance.now()`. */
@@ -11,12 +11,12 @@ export interface Expiring {
 const leastDelayMs = 1;
 
 export class Deadlines {
-  readonly #calls = new Set<Expiring>();
+  readonly #calls = new InFlightMap<Expiring, Expiring>();
   #timer: Timer | undefined;
   #dueAt = Infinity;
 
   add(call: Expiring): void {
-    this.#calls.add(call);
+    this.#calls.set(call, call);
     if (call.deadlineAt < this.#dueAt) this.#setTimer(call.deadlineAt);
   }
 
@@ -40,7 +40,7 @@ export class Deadlines {
     this.#dueAt = Infinity;
     const now = performance.now();
     let next = Infinity;
-    for (const call of this.#calls) {
+    for (const call of this.#calls.values()) {
       if (call.deadlineAt > now) {
         next = Math.min(next, call.deadlineAt);
       } else {

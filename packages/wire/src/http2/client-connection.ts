@@ -6,7 +6,7 @@
  * or timer is left then; whatever a server can make us keep or write has a limit (`limits.ts`).
  */
 import type { Duplex } from 'node:stream';
-import { atTurnEnd } from '@flotilla/base';
+import { InFlightMap, atTurnEnd } from '@flotilla/base';
 import {
   answerPing,
   obeySettings,
@@ -79,7 +79,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   readonly socket: Duplex;
   heldBytes = 0;
   readonly #user: ConnectionUser | undefined;
-  readonly #streams = new Map<number, OpenRequest>();
+  readonly #streams = new InFlightMap<number, OpenRequest>();
   /** The streams whose writers are paused. */
   readonly #paused = new Set<Http2Stream>();
   readonly #sender: Sender;

@@ -3,6 +3,7 @@
  *
  * Invariant: a stream is in `#streams` exactly from its HEADERS until both sides have ended it.
  */
+import { InFlightMap } from '@flotilla/base';
 import type { Duplex } from 'node:stream';
 import { type WholeBlock, readWord } from './header-assembly.ts';
 import { type HeaderBlock, HeaderBlocks } from './header-blocks.ts';
@@ -48,7 +49,7 @@ export class Requests<Route> implements StreamOwner {
   readonly #flood: FloodGuard;
   readonly #onIdle: () => void;
   readonly #blocks: HeaderBlocks<Reading<Route>>;
-  readonly #streams = new Map<number, Http2Stream>();
+  readonly #streams = new InFlightMap<number, Http2Stream>();
   /** Streams whose writers wait. */
   readonly #waiting = new Set<Http2Stream>();
   /** The streams that made no progress at the last look. */

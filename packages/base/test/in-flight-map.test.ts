@@ -1,0 +1,35 @@
+import { execFileSync } from 'node:child_process';
+import { InFlightMap } from '@flotilla/base';
+import t from 'tap';
+
+t.test('an iteration sees the changes that are made during it', async (t) => {
+  const map = new InFlightMap<number, number>();
+  map.set(0, 0);
+  let last = 0;
+  for (last of map.values()) {
+    map.delete(last);
+    if (last < 500) map.set(last + 1, last + 1);
+  }
+  t.strictSame([last, map.size], [500, 0]);
+});
+
+t.test('deleted entries die in the young generation', async (t) => {
+  const program = `
+    import { InFlightMap } from ${JSON.stringify(new URL('../dist/cache/in-flight-map.js', import.meta.url))};
+    const map = new InFlightMap();
+    gc();
+    gc();
+    const before = process.memoryUsage().heapUsed;
+    for (let key = 0; key < 5000; key++) {
+      map.set(key, new Array(128).fill(0));
+      map.delete(key - 10);
+    }
+    gc({ type: 'minor' });
+    console.log(String(process.memoryUsage().heapUsed - before), map.size);`;
+  const flags = ['--expose-gc', '--min-semi-space-size=16', '--input-type=module'];
+  const keptBytes = Number.parseInt(
+    execFileSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8' }),
+    10,
+  );
+  t.ok(keptBytes < 500_000, `${keptBytes} bytes of 5 MB are kept`);
+});
