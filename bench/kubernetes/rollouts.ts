@@ -4,7 +4,7 @@ import { deployments } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import { pssAloneMiB } from '../proc.ts';
 import { numbered } from '../scheduler/copies.ts';
-import { startControlPlane } from './control-planes.ts';
+import { type ControlPlane, startControlPlane } from './control-planes.ts';
 import { type Row, type Turn, atLeast, atMost, reach } from './row.ts';
 import { type Process, startMeter } from './usage.ts';
 import {
@@ -23,6 +23,8 @@ const common = {
   cpu: { title: 'CPU time for a pod, ms' },
   memory: { title: 'memory at the end, MiB' },
   events: { title: 'Events written' },
+  allEvents: { title: 'Events written, with those that were still queued' },
+  allCpu: { title: 'CPU time for a pod until the last of these, ms' },
   retries: { title: 'creates that the client retried' },
 };
 type Common = keyof typeof common;
@@ -57,9 +59,20 @@ async function rollOut(turn: Turn<Common>, { nodes, count, replicas, seconds }: 
   sample.figures.cpu = (1000 * usage.cpuSeconds) / ready();
   sample.figures.memory = pssAloneMiB(plane.processes().map(({ pid }) => pid));
   sample.figures.events = await countEvents(plane);
+  if (isDone) {
+    sample.figures.allEvents = await untilEventsEnd(plane, sample.figures.events);
+    sample.figures.allCpu = (1000 * meter().cpuSeconds) / ready();
+  }
   const shareOf = (name: string): number =>
     ((byWorkload.get(`default/${name}`)?.sinceMs ?? NaN) - startMs) / (1000 * usage.seconds);
   return { processes, readyAfter: isDone ? names.map(shareOf) : undefined };
+}
+
+/** Returns the number of Events, once it has not grown for longer than a recorder pauses. */
+async function untilEventsEnd(plane: ControlPlane, before: number): Promise<number> {
+  await sleep(4_000);
+  const count = await countEvents(plane);
+  return count > before ? untilEventsEnd(plane, count) : count;
 }
 
 export const rollout: Row<Common> = {
@@ -85,8 +98,7 @@ export const large: Row<Common | 'rest'> = {
   async run(turn) {
     const { processes, readyAfter } = await rollOut(turn, { nodes: 5_000, count: 2_000, replicas: 15, seconds: 200 });
     if (!readyAfter) return;
-    // Queued Events are written first. Then each node renews its lease twice.
-    await sleep(15_000);
+    // Each node renews its lease twice.
     const meter = startMeter(processes);
     await sleep(20_000);
     const usage = meter();
