@@ -52,3 +52,4 @@ export {
   stateDirectoryAt,
 } from './state/state-directory.ts';
 export { machineTimings } from './config/machine-spec.ts';
+export { tuneForSupervisor } from './components/v8-flags.ts';

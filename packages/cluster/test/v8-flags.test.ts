@@ -90,32 +90,42 @@ t.test('a control plane that has rested optimizes its code again under load', as
   for (const { stderr } of results) t.equal(stderr, '', 'V8 knows each flag');
 });
 
-t.test("a controller manager's heap stays near its live data", async (t) => {
-  const churn = `
+/**
+ * Keeps this much alive in a controller manager's process, and replaces it part by part.
+ * @returns the peak of the young generation, and the size of the old one when V8 next starts marking, MiB
+ */
+async function churn(liveMebibytes: number): Promise<{ young: number; old: number; stderr: string }> {
+  const work = `
     import { setImmediate } from 'node:timers/promises';
-    import { getHeapSpaceStatistics } from 'node:v8';
+    import { GCProfiler } from 'node:v8';
     import { tuneForServer } from ${JSON.stringify(engine)};
-    const mebibytes = (name) => getHeapSpaceStatistics().find((space) => space.space_name === name).space_size / 2 ** 20;
-    // 40 MiB are live, and each part lives long enough to be promoted.
-    const part = () => Array.from({ length: 8 }, () => new Array(8192).fill(0));
-    const kept = Array.from({ length: 80 }, part);
     tuneForServer();
-    gc();
-    let [young, old] = [0, 0];
-    for (let i = 0; i < 300; i++) {
-      kept[i % 80] = part();
-      [young, old] = [Math.max(young, mebibytes('new_space')), Math.max(old, mebibytes('old_space'))];
-      await setImmediate();
-    }
+    // Half a MiB, which lives long enough to be promoted.
+    const part = () => Array.from({ length: 8 }, () => new Array(8192).fill(0));
+    const kept = [];
+    while (kept.length < ${2 * liveMebibytes}) kept.push(await setImmediate(part()));
+    // The first collection changes the flags, and the second one sets its limit by them.
+    for (const step of [gc, setImmediate, setImmediate, setImmediate, gc]) await step();
+    const profiler = new GCProfiler();
+    profiler.start();
+    for (let i = 0; i < 240; i++) kept[i % kept.length] = await setImmediate(part());
+    const all = profiler.stop().statistics;
+    const used = ({ beforeGC }, name) => beforeGC.heapSpaceStatistics.find((one) => one.spaceName === name).spaceUsedSize / 2 ** 20;
+    const young = Math.max(...all.filter((one) => one.gcType === 'Scavenge').map((one) => used(one, 'new_space')));
+    const old = used(all.find((one) => one.gcType !== 'Scavenge') ?? all.at(-1), 'old_space');
     console.log(JSON.stringify({ young, old }));`;
   const sizeAndRun = `
     import { execFileSync } from 'node:child_process';
     import { sizedEnvironment } from ${JSON.stringify(engine)};
-    // Without helper threads, the pace of marking does not depend on the machine's load.
-    const args = ['--single-threaded-gc', '--no-incremental-marking', '--expose-gc', '--input-type=module', '-e', ${JSON.stringify(churn)}];
+    const args = ['--expose-gc', '--input-type=module', '-e', ${JSON.stringify(work)}];
     execFileSync(process.execPath, args, { env: sizedEnvironment('controllers', {}), stdio: 'inherit' });`;
-  const { stdout, stderr } = await run(node || process.execPath, ['--input-type=module', '-e', sizeAndRun]);
-  const { young, old } = JSON.parse(stdout) as { young: number; old: number };
-  t.ok(young <= 33 && old < 128, stdout);
-  t.equal(stderr, '', 'V8 knows each flag');
+  const { stdout, stderr } = await run(node, ['--input-type=module', '-e', sizeAndRun]);
+  return { ...(JSON.parse(stdout) as { young: number; old: number }), stderr };
+}
+
+t.test("a controller manager's heap follows its live data", { skip }, async (t) => {
+  const [small, large] = await Promise.all([churn(24), churn(80)]);
+  t.ok(small.young <= 9 && small.old < 70, JSON.stringify(small));
+  t.ok(large.young > 9, JSON.stringify(large));
+  t.equal(small.stderr, '', 'V8 knows each flag');
 });

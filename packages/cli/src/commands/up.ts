@@ -14,6 +14,7 @@ import {
   type LocalCluster,
   type Progress,
   loadClusterConfig,
+  tuneForSupervisor,
   withLocalCluster,
   type ClusterConfig,
 } from '@flotilla/cluster';
@@ -150,6 +151,7 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   options.onReady();
   saveCodeCache();
   const { runLiveView } = await import('../view/live-view.ts');
+  if (processes().some(({ component, pid }) => component === 'apiserver' && pid !== process.pid)) tuneForSupervisor();
   const frame = () => ({
     cluster: name,
     footer: [...urls().slice(0, maxUrlsInSight), dashboard, `${logs}. In another terminal:`, ...steps],

@@ -23,8 +23,8 @@
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
-import { performance } from 'node:perf_hooks';
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { PerformanceObserver, constants, performance } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 const v8Major = Number.parseInt(process.versions.v8, 10);
 /** Whether V8 decides by a function's runs when to optimize it. */
@@ -57,7 +57,7 @@ const runsOfSameTypes = '--minimum-invocations-after-ic-update=50';
 /** Memory may grow by this share of the heap between two collections, percent. */
 const heapGrowth = '--heap-growing-percent=300';
 
-/** Set in the `sizedEnvironment`. */
+/** Set in the `sizedEnvironment`, to the process's `semiSpaceMebibytes`. */
 const clusterVariable = 'FLOTILLA_IN_CLUSTER';
 
 /** A `nice` value: about a tenth of the weight of a normal thread. */
@@ -75,14 +75,14 @@ function optimizeSooner(): void {
 export function tuneForServer(): void {
   optimizeSooner();
   if (hasMaglev) for (const flag of [...frugalTurbofan, freesJobsAtOnce]) setFlagsFromString(flag);
-  limitHeapGrowth();
+  sizeHeapByLiveData();
 }
 
 /** A scheduler's work comes in bursts, so TurboFan waits. It inlines as usual, for the loops over all nodes. */
 export function tuneForScheduler(): void {
   optimizeSooner();
   if (hasMaglev) for (const flag of [runsOfLongBurst, freesJobsAtOnce]) setFlagsFromString(flag);
-  limitHeapGrowth();
+  sizeHeapByLiveData();
 }
 
 /** A store on its own spends memory and compiler time for throughput. In a cluster it is one process among many. */
@@ -92,24 +92,53 @@ export function tuneForStore(): void {
   setFlagsFromString(heapGrowth);
 }
 
-const growthPercent = { least: 30, most: 150 };
-/** A small heap would be collected all the time if it grew only by that share. */
-const busyGrowthBytes = 24 * 1024 ** 2;
+/** The supervisor of separate processes only passes connections on and draws the live view. */
+export function tuneForSupervisor(): void {
+  setFlagsFromString('--semi-space-growth-factor=1');
+  setFlagsFromString(`--heap-growing-percent=${growthPercent.least}`);
+}
+
+const mebibyte = 1024 ** 2;
 /** A process is busy if its whole heap is collected more often than this. */
 const busyPeriodMs = 60_000;
+/** The limits of a process in a cluster of some thousand pods, MiB. Beyond either, memory is traded for fewer collections. */
+const small = { heap: 56, withBuffers: 160 };
+/** The young generation of a large process is this many times as large. */
+const largeFactor = 4;
+/** A small heap would be collected all the time if it grew only by a share of its size. */
+const headroomMebibytes = { small: 24, large: 64 };
+const growthPercent = { least: 30, most: 300 };
 
-/** Its callback runs after each collection of the whole heap, and needs no timer that would wake a process at rest. */
-const collections = new FinalizationRegistry((sinceMs: number) => {
-  const isBusy = performance.now() - sinceMs < busyPeriodMs;
-  limitHeapGrowth(isBusy ? busyGrowthBytes : 0);
-});
+/** Adjusts both generations after each collection, and so needs no timer that would wake a process at rest. */
+function sizeHeapByLiveData(leastSemiSpace = Number(process.env[clusterVariable] ?? 16)): void {
+  let [semiSpace, collectedMs, mayGrow] = [leastSemiSpace, performance.now(), true];
+  const afterFullCollection = (): void => {
+    const { used_heap_size: used, external_memory: buffers } = getHeapStatistics();
+    const live = (used - youngGeneration().used) / mebibyte;
+    const isLarge = live > small.heap || live + buffers / mebibyte > small.withBuffers;
+    const isBusy = performance.now() - collectedMs < busyPeriodMs;
+    collectedMs = performance.now();
+    semiSpace = isLarge ? largeFactor * leastSemiSpace : leastSemiSpace;
+    // V8 charges the young generation and new buffers to the old generation's limit.
+    const headroom = isLarge ? headroomMebibytes.large + 2 * semiSpace : headroomMebibytes.small;
+    const percent = Math.min(Math.max(growthPercent.least, isBusy ? (100 * headroom) / live : 0), growthPercent.most);
+    setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
+  };
+  afterFullCollection();
+  new PerformanceObserver((list) => {
+    const kinds = list.getEntries().map((entry) => (entry as { detail?: { kind: number } }).detail?.kind);
+    if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) afterFullCollection();
+    if (mayGrow === youngGeneration().capacity < 0.75 * semiSpace * mebibyte) return;
+    mayGrow = !mayGrow;
+    setFlagsFromString(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`);
+  }).observe({ type: 'gc' });
+}
 
-/** Sets by how much the old generation may outgrow its live data, from the next collection on. */
-function limitHeapGrowth(leastBytes = busyGrowthBytes): void {
-  const wanted = (100 * leastBytes) / getHeapStatistics().used_heap_size;
-  const percent = Math.min(Math.max(growthPercent.least, wanted), growthPercent.most);
-  setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
-  collections.register({}, performance.now());
+/** The active semi-space, bytes. */
+function youngGeneration(): { readonly used: number; readonly capacity: number } {
+  const { space_used_size: used = 0, space_available_size: free = 0 } =
+    getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space') ?? {};
+  return { used, capacity: used + free };
 }
 
 /**
@@ -158,7 +187,7 @@ export function hostEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return { ...malloc, ...env };
 }
 
-/** Kind of daemon → the size of each half of its young generation, MiB. What a request allocates should die there. */
+/** Kind of daemon → the size of each half of its young generation while it is small, MiB. What a request allocates should die there. */
 const semiSpaceMebibytes: Readonly<Record<string, number>> = {
   apiserver: 16,
   'control-plane': 16,
@@ -171,10 +200,10 @@ const semiSpaceMebibytes: Readonly<Record<string, number>> = {
 export function sizedEnvironment(kind: string, env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const size = semiSpaceMebibytes[kind];
   if (size === undefined) return env;
-  const sized = { ...malloc, ...env, [clusterVariable]: '1' };
+  const sized = { ...malloc, ...env, [clusterVariable]: String(size) };
   // Before V8 13 the default is 16 MiB, and the flag would invalidate the compiled code of Node's own modules.
   if (v8Major < 13) return sized;
-  return { ...sized, NODE_OPTIONS: `--max-semi-space-size=${size} ${env['NODE_OPTIONS'] ?? ''}`.trim() };
+  return { ...sized, NODE_OPTIONS: `--max-semi-space-size=${largeFactor * size} ${env['NODE_OPTIONS'] ?? ''}`.trim() };
 }
 
 /**
