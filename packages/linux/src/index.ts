@@ -48,6 +48,7 @@ export { exitCodeOfSignal, killExiting, killMarked, parseSignal, sendSignal, sig
 export { createSocketFactory } from './socket-factory.ts';
 export { hasSystemd, systemctl } from './systemd.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
+export { peerUid } from './tcp-sockets.ts';
 export { missingPackages, toolEnvironment } from './tools.ts';
 export { type UnlinkedFile, O_PATH, unlinkedFilesOf } from './unlinked-files.ts';
 export {

@@ -2,21 +2,24 @@
  * Finds processes that listen on all addresses of the machine. Without a network namespace, such a process takes the
  * port from every other pod, and answers at their addresses. From /proc; elsewhere pods share one address anyway.
  */
-import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
+import { readdirSync, readlinkSync } from 'node:fs';
 import { codeOf } from '@flotilla/base';
 import { findMarked } from './process-table.ts';
+import { tcpSockets, tcpStates } from './tcp-sockets.ts';
 
 export interface WildcardListener {
   readonly marker: string;
   readonly port: number;
 }
 
-const listening = '0A';
-
 /** Wildcard TCP listeners of the processes whose marker starts with `prefix`. */
 export function wildcardListeners(variable: string, prefix: string): readonly WildcardListener[] {
   if (process.platform !== 'linux') return [];
-  const ports = new Map([...socketsOf('/proc/net/tcp'), ...socketsOf('/proc/net/tcp6')]);
+  const ports = new Map(
+    (readOrNothing(tcpSockets) ?? [])
+      .filter(({ state, local }) => state === tcpStates.listening && /^0+:/.test(local))
+      .map(({ inode, local }) => [inode, parseInt(local.slice(-4), 16)]),
+  );
   if (ports.size === 0) return [];
   const found = new Map<string, WildcardListener>();
   for (const { identity, marker } of findMarked(variable, prefix)) {
@@ -26,18 +29,6 @@ export function wildcardListeners(variable: string, prefix: string): readonly Wi
     }
   }
   return [...found.values()];
-}
-
-/** Inode → port, of listeners on address zero: `sl local_address rem_address st … inode`. */
-function socketsOf(path: string): [string, number][] {
-  const rows = (readOrNothing(() => readFileSync(path, 'latin1')) ?? '').split('\n').slice(1);
-  const sockets: [string, number][] = [];
-  for (const row of rows) {
-    const [, local = '', , state, , , , , , inode] = row.trim().split(/\s+/);
-    const [address = '', port = ''] = local.split(':');
-    if (state === listening && /^0+$/.test(address) && inode !== undefined) sockets.push([inode, parseInt(port, 16)]);
-  }
-  return sockets;
 }
 
 function socketInodes(pid: number): string[] {

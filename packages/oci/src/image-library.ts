@@ -169,7 +169,7 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       ),
     async tag(image, given) {
       const name = formatImageName(parseTag(given));
-      await store.name({ ...existing(image).record, name, createdAtMs: clock.wallMs() });
+      await store.name({ ...existing(image).record, name, index: undefined, createdAtMs: clock.wallMs() });
       return name;
     },
     async push(image, options) {

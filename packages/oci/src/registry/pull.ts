@@ -65,7 +65,8 @@ export async function pullImage(
     await store.writeBlob(bytes);
     await use?.(image);
     const size = [config, ...layers].reduce((sum, blob) => sum + blob.size, 0);
-    const record = { id: image.id, manifest: digest, size, createdAtMs: clock.wallMs() };
+    const index = named === digest ? undefined : named;
+    const record = { id: image.id, manifest: digest, index, size, createdAtMs: clock.wallMs() };
     const byDigest = { ...request.name, version: { digest: named } };
     for (const name of [byDigest, request.name]) await store.name({ ...record, name: formatImageName(name) });
     return { ...record, name: formatImageName(request.name) };

@@ -29,6 +29,8 @@ export interface ImageRecord {
   readonly id: string;
   /** Digest of its manifest. */
   readonly manifest: string;
+  /** Digest of the multi-platform index that the name stands for, if any. Only a push stores the index itself. */
+  readonly index?: string | undefined;
   /** Bytes of the compressed layers and the config. */
   readonly size: number;
   /** Milliseconds since the epoch. */
@@ -132,7 +134,9 @@ export function openImageStore(directory: string): ImageStore {
   /** Paths below the store's directory. */
   const needed = (): ReadonlySet<string> => {
     const images = list().map((record) => ({ record, image: read(record.manifest) }));
-    const digests = images.flatMap(({ record, image }) => [record.manifest, ...(image ? blobsOf(image.manifest) : [])]);
+    const digests = images.flatMap(({ record, image }) =>
+      [record.manifest, record.index ?? [], image ? blobsOf(image.manifest) : []].flat(),
+    );
     const chains = images.flatMap(({ image }) => image?.chains ?? []);
     const held = readHolds();
     return new Set([

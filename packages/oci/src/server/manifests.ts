@@ -1,0 +1,79 @@
+/** The registry's manifests are the store's images: a push leaves the same records as a pull. */
+import { existsSync, readFileSync } from 'node:fs';
+import type { Clock } from '@flotilla/base';
+import { parseImageConfig } from '../format/image-config.ts';
+import { type ImageName, formatImageName } from '../format/image-name.ts';
+import {
+  type ImageIndex,
+  type Manifest,
+  choosePlatform,
+  digestOf,
+  documentMaxBytes,
+  indexTypes,
+  manifestTypes,
+  parseDocument,
+  parseManifest,
+} from '../format/manifest.ts';
+import { platform } from '../image-library.ts';
+import { type ImageRecord, type ImageStore, blobsOf, storedImage } from '../store/image-store.ts';
+import { RegistryError } from './registry-error.ts';
+import type { Uploads } from './uploads.ts';
+
+export interface RegistryStorage {
+  readonly store: ImageStore;
+  readonly uploads: Uploads;
+  readonly clock: Clock;
+}
+
+/** @throws RegistryError */
+export function getManifest(store: ImageStore, name: ImageName) {
+  const record = recordOf(store, name);
+  // Of a pulled index, the store has only this platform's manifest.
+  const candidates = record ? [name.version.digest ?? [record.index ?? [], record.manifest]].flat(2) : [];
+  const digest = candidates.find((one) => existsSync(store.blobPath(one)));
+  if (digest === undefined) throw new RegistryError('MANIFEST_UNKNOWN', `there is no image ${formatImageName(name)}`);
+  const bytes = readFileSync(store.blobPath(digest));
+  const { manifests, mediaType = (manifests ? indexTypes : manifestTypes)[0] } = parseDocument(bytes, 'manifest');
+  return { bytes, digest, mediaType: String(mediaType) };
+}
+
+/** Returns its digest. @throws RegistryError, OperatingError `IMAGE_PULL_FAILED` */
+export async function putManifest(storage: RegistryStorage, name: ImageName, bytes: Uint8Array): Promise<string> {
+  const { store, uploads, clock } = storage;
+  const digest = digestOf(bytes);
+  if ((name.version.digest ?? digest) !== digest)
+    throw new RegistryError('DIGEST_INVALID', `the manifest's digest is ${digest}`);
+  const manifest = parseManifest(bytes);
+  const image =
+    'config' in manifest
+      ? { ...checkedImage(storage, manifest), manifest: digest }
+      : { ...imageOfIndex(store, name, manifest), index: digest };
+  uploads.hold(digest);
+  await store.writeBlob(bytes);
+  for (const one of new Set([{ ...name, version: { digest } }, name].map(formatImageName)))
+    await store.name({ ...image, name: one, createdAtMs: clock.wallMs() });
+  for (const blob of [digest, ...('config' in manifest ? blobsOf(manifest) : [])]) uploads.release(blob);
+  return digest;
+}
+
+function checkedImage({ store, uploads }: RegistryStorage, manifest: Manifest): Pick<ImageRecord, 'id' | 'size'> {
+  const { config, layers } = manifest;
+  const missing = [config, ...layers].find(({ digest, size }) => uploads.hold(digest) !== size);
+  if (missing)
+    throw new RegistryError('MANIFEST_BLOB_UNKNOWN', `there is no blob ${missing.digest} of ${missing.size} bytes`);
+  if (config.size > documentMaxBytes) throw new RegistryError('SIZE_INVALID', "the image's config is too large");
+  const { id } = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(config.digest))));
+  return { id, size: layers.reduce((sum, { size }) => sum + size, config.size) };
+}
+
+function imageOfIndex(store: ImageStore, name: ImageName, index: ImageIndex): ImageRecord {
+  const { digest } = choosePlatform(index, platform);
+  const record = recordOf(store, { ...name, version: { digest } });
+  if (!record) throw new RegistryError('MANIFEST_BLOB_UNKNOWN', `there is no manifest ${digest}`);
+  return record;
+}
+
+function recordOf(store: ImageStore, name: ImageName): ImageRecord | undefined {
+  const text = formatImageName(name);
+  return store.list().find((record) => record.name === text);
+}
