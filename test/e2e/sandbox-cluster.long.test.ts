@@ -9,6 +9,7 @@ import { testBuiltImages } from './workloads/built-images.ts';
 import { startRefusingProxy, testFailedPulls } from './workloads/failed-pulls.ts';
 import { imageTools, testImages } from './workloads/images.ts';
 import { startMirror, testMirror } from './workloads/mirror.ts';
+import { testRegistry } from './workloads/registry.ts';
 import { testStackServices } from './workloads/stack-services.ts';
 import { testStorage } from './workloads/storage.ts';
 
@@ -39,6 +40,9 @@ t.test('a cluster whose pods are sandboxed', { skip, jobs: 3 }, async (t) => {
     ),
     t.test('`images.registries` names a mirror', fullSizeOnly, async (t) =>
       testMirror(t, await cluster.createNamespace('mirror')),
+    ),
+    t.test('the add-on `registry`', { skip: missingTools('skopeo', 'busybox') }, async (t) =>
+      testRegistry(t, await cluster.createNamespace('registry')),
     ),
     t.test('StackServices', async (t) => testStackServices(t, await cluster.createNamespace('stack'))),
     t.test('images that are not pulled', async (t) =>

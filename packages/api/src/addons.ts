@@ -23,3 +23,16 @@ export function addonProblem(addon: AddonSwitch, settings: ConfigMap | undefined
   if (isAddonEnabled(addon, settings)) return undefined;
   return `the ${addon.name} add-on is disabled: \`flotilla addons enable ${addon.name}\` enables it`;
 }
+
+/** The ConfigMap from which tools such as Tilt learn the address of a local registry (KEP-1755). */
+export const registryHosting = { namespace: 'kube-public', name: 'local-registry-hosting' } as const;
+const registryHostingKey = 'localRegistryHosting.v1';
+
+export function registryHostingData(host: string): Record<string, string> {
+  return { [registryHostingKey]: `host: "${host}"\n` };
+}
+
+/** Reads what `registryHostingData` wrote. */
+export function registryHostOf(hosting: ConfigMap | undefined): string | undefined {
+  return /^host: "(.+)"\n$/.exec(hosting?.data?.[registryHostingKey] ?? '')?.[1];
+}

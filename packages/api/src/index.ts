@@ -304,7 +304,15 @@ export type { Configuration, TrackedWrite } from './apply/managed-fields.ts';
 export type { Manager, Writer } from './apply/managers.ts';
 export { parseRange as parseAddressRange, rangeText as addressRangeText } from './validation/addresses.ts';
 export type { Range as AddressRange } from './validation/addresses.ts';
-export { addonProblem, addonSettings, ingressControllerName, isAddonEnabled } from './addons.ts';
+export {
+  addonProblem,
+  addonSettings,
+  ingressControllerName,
+  isAddonEnabled,
+  registryHosting,
+  registryHostingData,
+  registryHostOf,
+} from './addons.ts';
 export type { AddonSwitch } from './addons.ts';
 export { defaultClassAmong, storageClassMarks } from './default-class.ts';
 export {

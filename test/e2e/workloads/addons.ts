@@ -43,7 +43,7 @@ export async function testAddons(t: Test, cluster: Cluster): Promise<void> {
     t.match(await addons('disable', 'nginx'), { code: 1, stderr: /nginx.*dashboard, ingress, metrics, .*storage/ });
     await addons('disable', 'ingress');
     await addons('disable', 'dashboard', 'metrics', 'storage');
-    t.equal((await addons('list')).stdout.match(/^\S+ +disabled /gm)?.length, 8);
+    t.equal((await addons('list')).stdout.match(/^\S+ +disabled /gm)?.length, 9);
     await eventually('the ingress controller has stopped', async () => !(await servesIngress()));
     t.match((await createIngress('new')).stderr, /^Warning: .*flotilla addons enable ingress/);
     t.match(await cluster.kubectl('top', 'nodes'), { code: 1, stderr: 'flotilla addons enable metrics' });

@@ -103,6 +103,18 @@ export const addons: readonly Addon[] = [
     ],
   },
   {
+    name: 'registry',
+    isOffByDefault: true,
+    summary: "a registry that feeds a local cluster's image store",
+    components: [
+      entry({
+        kind: 'image-registry',
+        load: async () => (await import('../components/gateway/image-registry.ts')).imageRegistry,
+        plan: gateway.planImageRegistry,
+      }),
+    ],
+  },
+  {
     // The provisioner is part of the controller manager, and reads the setting itself.
     name: 'storage',
     summary: 'the provisioner of local volumes, and the default StorageClass',

@@ -7,6 +7,7 @@ import type {
   HostIngressOptions,
   HostProxyOptions,
 } from '../components/gateway/host-access.ts';
+import type { ImageRegistryOptions } from '../components/gateway/image-registry.ts';
 import type { NamespacesOptions } from '../components/gateway/namespaces.ts';
 import type { PodCidrsOptions } from '../components/gateway/pod-cidrs.ts';
 import type { dns } from '../components/worker/dns.ts';
@@ -69,6 +70,10 @@ export function planDns(input: PlanInput): readonly Planned<OptionsOf<typeof dns
 
 export function planDefaultObjects({ spec, machine }: PlanInput): readonly Planned<DefaultObjectsOptions>[] {
   return machine.gateway ? [{ ...needsApi, options: { dns: spec.network.dns } }] : [];
+}
+
+export function planImageRegistry({ machine, state }: PlanInput): readonly Planned<ImageRegistryOptions>[] {
+  return machine.gateway ? [{ ...needsApi, options: { portFile: state.registryPort } }] : [];
 }
 
 export function planStorageClass({ machine }: PlanInput): readonly Planned<object>[] {

@@ -17,6 +17,7 @@
  *   egress.sock          the socket that they use for this
  *   resolv.conf          the name servers of pods
  *   registries.sock      the socket through which kubelets reach image registries
+ *   registry-port        the port of the add-on `registry`
  *   kept-world.json      the processes that hold the cluster namespaces, with `nodes.keepPods`
  *   running.json         the supervisor and its processes, while they run
  *   removed-nodes        the nodes of the config that `flotilla node remove` has taken out
@@ -43,6 +44,7 @@ export interface StateDirectory {
   readonly egressSocket: string;
   readonly resolver: string;
   readonly registriesSocket: string;
+  readonly registryPort: string;
   readonly keptNamespaces: string;
   readonly running: string;
   readonly machine: string;
@@ -90,6 +92,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     egressSocket: join(root, 'egress.sock'),
     resolver: join(root, 'resolv.conf'),
     registriesSocket: join(root, 'registries.sock'),
+    registryPort: join(root, 'registry-port'),
     keptNamespaces: join(root, 'kept-world.json'),
     running: join(root, 'running.json'),
     machine: join(root, 'machine.json'),

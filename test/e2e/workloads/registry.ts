@@ -1,0 +1,42 @@
+/** The add-on `registry`: from `skopeo copy` to a pod. */
+import { join } from 'node:path';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import type { Test } from 'tap';
+import { openBuildah } from '../../build/buildah.ts';
+import { writeFiles } from '../../build/projects.ts';
+import { skipWithout } from '../../tools/programs.ts';
+import type { Cluster } from '../support/cluster.ts';
+import { outputOf, tryFetchText } from '../support/objects.ts';
+import { until } from '../support/until.ts';
+
+export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
+  const hosting = () =>
+    cluster.kubectl('get', '--raw', '/api/v1/namespaces/kube-public/configmaps/local-registry-hosting');
+  const [host] = /localhost:\d+/.exec((await cluster.flotilla('addons', 'enable', 'registry')).stdout) ?? [];
+  t.has(JSON.parse((await hosting()).stdout), { data: { 'localRegistryHosting.v1': `host: "${host}"\n` } });
+  const busybox = await tarOf(busyboxEntries());
+  // The tag `latest` has the pull policy Always, and `dev` has IfNotPresent.
+  for (const [text, tag] of Object.entries({ first: 'dev', second: 'dev', third: 'latest' })) {
+    const name = `${host}/app:${tag}`;
+    const layers = [busybox, await tarOf([{ name: 'version', text }])];
+    await writeImageArchive(join(cluster.directory, 'app.tar'), [{ name, layers }]);
+    const copy = `skopeo --insecure-policy copy --dest-tls-verify=false docker-archive:app.tar docker://${name}`;
+    t.match(await cluster.shell(`XDG_RUNTIME_DIR=$PWD ${copy}`), { code: 0 });
+    t.match(await outputOf(cluster, text, 'cat /version', name), text);
+  }
+
+  const skip = fullSizeOnly.skip || (process.getuid?.() !== 0 && 'needs root') || skipWithout('buildah');
+  await t.test('buildah pulls and pushes as root', { skip }, async (t) => {
+    const [context, name] = [join(cluster.directory, 'derived'), `${host}/derived:1`];
+    writeFiles(context, { Dockerfile: `FROM ${host}/app\nCOPY version /\n`, version: 'fourth' });
+    const buildah = openBuildah(join(cluster.directory, 'buildah'));
+    await buildah('build', '--network=host', '-t', name, context);
+    await buildah('push', name);
+    t.match(await outputOf(cluster, 'fourth', 'cat /version', name), 'fourth');
+  });
+
+  await cluster.flotilla('addons', 'disable', 'registry');
+  await until('the registry is no longer advertised', async () => (await hosting()).code === 1);
+  t.notMatch(await tryFetchText(`http://${host}/v2/_catalog`), '"app"');
+}
