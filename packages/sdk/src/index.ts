@@ -2,3 +2,4 @@
 export { type KubeConnection, connectionTo, openKubeConnection, successful } from './kube/connection.ts';
 export { type ApiResource, discoverResources, findKind, findResource, resourcePath } from './kube/discovery.ts';
 export { type Fields, listOf, textOf } from './kube/fields.ts';
+export { inApplyOrder, serverSideApply } from './kube/server-side-apply.ts';

@@ -11,17 +11,23 @@ export interface ApiResource {
   readonly plural: string;
   readonly singular: string;
   readonly shortNames: readonly string[];
+  readonly categories: readonly string[];
   readonly namespaced: boolean;
 }
 
+/** Lists each resource in all its versions, the preferred one first. An unavailable aggregated API is left out, as in kubectl. */
 export async function discoverResources(connection: KubeConnection): Promise<readonly ApiResource[]> {
-  const get = async (path: string): Promise<Fields> =>
-    successful(await connection.send({ method: 'GET', path })) as Fields;
-  const groups = listOf((await get('/apis'))['groups']);
-  const versions = groups.map((group) => textOf((group['preferredVersion'] as Fields | undefined)?.['groupVersion']));
+  const get = (path: string) => connection.send({ method: 'GET', path });
+  const { groups } = successful(await get('/apis')) as Fields;
+  const groupVersions = listOf(groups)
+    .flatMap(({ preferredVersion, versions }) => listOf([preferredVersion, ...listOf(versions)]))
+    .map(({ groupVersion }) => textOf(groupVersion));
   const lists = await Promise.all([
-    get('/api/v1').then((list) => resourcesOf('v1', list)),
-    ...versions.map(async (groupVersion) => resourcesOf(groupVersion, await get(`/apis/${groupVersion}`))),
+    get('/api/v1').then((answer) => resourcesOf('v1', successful(answer) as Fields)),
+    ...[...new Set(groupVersions)].map(async (groupVersion) => {
+      const answer = await get(`/apis/${groupVersion}`);
+      return [404, 503].includes(answer.status) ? [] : resourcesOf(groupVersion, successful(answer) as Fields);
+    }),
   ]);
   return lists.flat();
 }
@@ -37,6 +43,7 @@ function resourcesOf(groupVersion: string, list: Fields): readonly ApiResource[]
       plural: textOf(resource['name']),
       singular: textOf(resource['singularName']),
       shortNames: Array.isArray(resource['shortNames']) ? resource['shortNames'].map(String) : [],
+      categories: Array.isArray(resource['categories']) ? resource['categories'].map(String) : [],
       namespaced: resource['namespaced'] === true,
     }));
 }
@@ -44,8 +51,10 @@ function resourcesOf(groupVersion: string, list: Fields): readonly ApiResource[]
 /** @throws OperatingError `UNKNOWN_RESOURCE` */
 export function findResource(resources: readonly ApiResource[], word: string): ApiResource {
   const wanted = word.toLowerCase();
-  const found = resources.find(({ group, kind, plural, singular, shortNames }) =>
-    [plural, singular, kind.toLowerCase(), `${plural}.${group}`, ...shortNames].includes(wanted),
+  const found = resources.find(({ group, version, kind, plural, singular, shortNames }) =>
+    [plural, singular || plural, kind.toLowerCase(), ...shortNames].some((name) =>
+      [name, `${name}.${group}`, `${name}.${version}.${group}`].includes(wanted),
+    ),
   );
   if (found) return found;
   const known = [...new Set(resources.map(({ plural }) => plural))].sort();

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 
-const isManifest = (name: string): boolean => /[.](ya?ml|json)$/.test(name);
+export const isManifestName = (name: string): boolean => /[.](ya?ml|json)$/.test(name);
 const isPattern = (text: string): boolean => /[*?]/.test(text);
 
 /** @returns paths in the order of their names. @throws OperatingError `MANIFEST_INVALID` when there is none */
@@ -12,7 +12,7 @@ export function manifestFiles(path: string): readonly string[] {
   const files = found.flatMap((one) => {
     if (!existsSync(one) || !statSync(one).isDirectory()) return one;
     return entriesOf(one)
-      .filter(isManifest)
+      .filter(isManifestName)
       .map((name) => join(one, name));
   });
   if (files.length === 0) throw new OperatingError('MANIFEST_INVALID', `there is no manifest at ${path}`);

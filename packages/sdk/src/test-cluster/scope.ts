@@ -3,10 +3,11 @@ import { performance } from 'node:perf_hooks';
 import timers from 'node:timers/promises';
 import { type Readiness, readinessOf } from '@flotilla/api/readiness';
 import { OperatingError, isRecord } from '@flotilla/base';
-import { discoverResources, findKind, findResource, resourcePath } from '../kube/discovery.ts';
+import { discoverResources, findResource, resourcePath } from '../kube/discovery.ts';
 import { type Fields, listOf, textOf } from '../kube/fields.ts';
 import { type KubeConnection, successful } from '../kube/connection.ts';
 import { type Manifest, parseManifests, readManifests } from '../kube/manifests.ts';
+import { inApplyOrder, serverSideApply } from '../kube/server-side-apply.ts';
 import type { ReadyOptions, Scope } from './api.ts';
 
 // A test may fake timers and clocks, so these are captured when the module loads.
@@ -16,16 +17,11 @@ const monotonicMs = performance.now.bind(performance);
 const defaultTimeoutMs = 30_000;
 const pollMs = 25;
 
-/** Kinds that others need, in the order in which they are applied; all other kinds follow in the manifest's order. */
-const first = ['Namespace', 'CustomResourceDefinition'];
-
 export function scopeOf(connection: KubeConnection, namespace: string): Scope {
   return {
     name: namespace,
     async apply(...manifests) {
-      const all = manifests.flatMap(readAll);
-      const rank = ({ kind }: Manifest): number => (first.includes(kind) ? first.indexOf(kind) : first.length);
-      for (const manifest of all.sort((a, b) => rank(a) - rank(b))) await applyOne(connection, manifest, namespace);
+      for (const manifest of inApplyOrder(manifests.flatMap(readAll))) await applyOne(connection, manifest, namespace);
     },
     async ready(...given) {
       const last = given.at(-1);
@@ -45,13 +41,9 @@ function readAll(manifest: string | object): readonly Manifest[] {
 }
 
 async function applyOne(connection: KubeConnection, manifest: Manifest, namespace: string): Promise<void> {
-  const { apiVersion, kind, name, object } = manifest;
-  const resource = findKind(await discoverResources(connection), apiVersion, kind);
-  const at = resourcePath(resource, { name, namespace: manifest.namespace ?? namespace });
-  const path = `${at}?fieldManager=flotilla-test&force=true&fieldValidation=Strict`;
-  const body = { type: 'application/apply-patch+yaml', value: object };
-  successful(await connection.send({ method: 'PATCH', path, body }));
-  if (kind === 'CustomResourceDefinition') await untilServed(connection, object);
+  const resources = await discoverResources(connection);
+  await serverSideApply(connection, manifest, { resources, namespace, fieldManager: 'flotilla-test' });
+  if (manifest.kind === 'CustomResourceDefinition') await untilServed(connection, manifest.object);
 }
 
 /** A kind can be used as soon as its definition was applied. */
