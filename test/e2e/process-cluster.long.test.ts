@@ -8,6 +8,7 @@ import { testAddons } from './workloads/addons.ts';
 import { testAutoscaler } from './workloads/autoscaler.ts';
 import { testCapacity } from './workloads/capacity.ts';
 import { testCronJob, testDaemonSet, testStatefulSet } from './workloads/controllers.ts';
+import { testVerbs } from './workloads/verbs.ts';
 
 t.test('a cluster whose pods are processes', { skip: missingTools('kubectl', 'etcdctl'), jobs: 6 }, async (t) => {
   const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, kubelets: 3 });
@@ -17,6 +18,7 @@ t.test('a cluster whose pods are processes', { skip: missingTools('kubectl', 'et
       testAutoscaler(t, await cluster.createNamespace('autoscaler')),
     ),
     t.test('the add-on `capacity`', async (t) => testCapacity(t, await cluster.createNamespace('capacity'))),
+    t.test('our verbs do as kubectl does', async (t) => testVerbs(t, await cluster.createNamespace('verbs'))),
     t.test('a DaemonSet runs on each node, and is rolled', async (t) =>
       testDaemonSet(t, await cluster.createNamespace('daemon-set')),
     ),

@@ -55,15 +55,21 @@ export function kubeconfigOf(content: KubeconfigContent): object {
 }
 
 /** @throws OperatingError code `INVALID_KUBECONFIG`, naming the file and what is wrong with it. */
-export async function loadKubeconfig(
-  path: string,
-  options: { readonly context?: string } = {},
-): Promise<KubeconfigOptions> {
+export function loadKubeconfig(path: string, options: { readonly context?: string } = {}): Promise<KubeconfigOptions> {
+  return readFrom(path, (config) => optionsOf(config, { contextName: options.context, directory: dirname(path) }));
+}
+
+/** The namespace of the current context, if it has one. @throws as `loadKubeconfig` */
+export function contextNamespace(path: string): Promise<string | undefined> {
+  return readFrom(path, (config) => text(contextOf(config), 'namespace'));
+}
+
+async function readFrom<T>(path: string, read: (config: Section) => T): Promise<T> {
   try {
     // The files are small, and `followKubeconfig` polls them: four trips to the thread pool for each would cost far more.
     const config = await parse(readFileSync(path, 'utf8'));
     if (!isRecord(config)) throw new Error('not a YAML or JSON object');
-    return optionsOf(config, { contextName: options.context, directory: dirname(path) });
+    return read(config);
   } catch (cause) {
     throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${path}: ${messageOf(cause)}`, { cause });
   }
@@ -121,11 +127,7 @@ interface Selection {
 }
 
 function optionsOf(config: Section, { contextName, directory }: Selection): KubeconfigOptions {
-  const context = named(config, {
-    list: 'contexts',
-    entry: 'context',
-    name: contextName ?? text(config, 'current-context'),
-  });
+  const context = contextOf(config, contextName);
   const cluster = named(config, { list: 'clusters', entry: 'cluster', name: text(context, 'cluster') });
   const user = named(config, { list: 'users', entry: 'user', name: text(context, 'user') });
   for (const unsupported of ['exec', 'auth-provider', 'username']) {
@@ -141,6 +143,10 @@ function optionsOf(config: Section, { contextName, directory }: Selection): Kube
     token: text(user, 'token') ?? tokenFile?.trim(),
     tls: ca === undefined ? undefined : { ca, cert, key, serverName: text(cluster, 'tls-server-name') },
   };
+}
+
+function contextOf(config: Section, name = text(config, 'current-context')): Section {
+  return named(config, { list: 'contexts', entry: 'context', name });
 }
 
 function text(section: Section, field: string): string | undefined {

@@ -120,7 +120,7 @@ async function applyTo(
   if (manifests.length === 0) return;
   const [{ openKubeConnection }, { applyManifests }] = await Promise.all([
     import('@flotilla/sdk'),
-    import('./verbs.ts'),
+    import('../verbs/apply.ts'),
   ]);
   const connection = await openKubeConnection(state.kubeconfig);
   await applyManifests(connection, manifests, { namespace: 'default', ...options }).finally(() => connection.close());

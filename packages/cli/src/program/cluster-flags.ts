@@ -1,7 +1,9 @@
 /** The flags that choose a cluster, and the credential for it. */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
+import { OperatingError } from '@flotilla/base';
+import { contextNamespace } from '@flotilla/base/kubeconfig';
 import { configFileOf, defaultStateBase } from '@flotilla/cluster';
-import type { ClusterChoice } from '../commands/choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
 
 export interface KubeFlags extends ClusterChoice {
   readonly kubeconfig?: string;
@@ -21,5 +23,18 @@ export function withChoice(command: Command): Command {
 export function withKube(command: Command): Command {
   return withChoice(command)
     .option('--kubeconfig <file>', 'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)')
-    .option('-n, --namespace <name>', 'namespace', 'default');
+    .addOption(new Option('-n, --namespace <name>', 'namespace').default('default', "that of the kubeconfig's context"))
+    .hook('preAction', useContextNamespace);
+}
+
+async function useContextNamespace(command: Command): Promise<void> {
+  const flags = command.opts<KubeFlags>();
+  if (command.getOptionValueSource('namespace') !== 'default' && flags.namespace !== '') return;
+  try {
+    const namespace = await contextNamespace(chooseKubeconfig({ ...flags, env: process.env }));
+    command.setOptionValue('namespace', namespace ?? 'default');
+  } catch (error) {
+    // The command reports that itself, if it needs a cluster.
+    if (!(error instanceof OperatingError)) throw error;
+  }
 }

@@ -3,10 +3,10 @@
  * help. A command loads its code when it runs: `up` starts processes before it loads what it will only need later.
  */
 import { readFileSync } from 'node:fs';
-import { OperatingError, messageOf, systemClock } from '@flotilla/base';
+import { systemClock } from '@flotilla/base';
 import { configFileOf, defaultConfigName, packageFiles, shippedConfig } from '@flotilla/cluster';
 import { daemons } from '@flotilla/cluster/daemon';
-import { Command, Option } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import type { KubeConnection } from '@flotilla/sdk';
 import { addAddonsCommands, addDockerEnvCommand } from './addons.ts';
 import { addBackupCommands } from './backup.ts';
@@ -14,6 +14,7 @@ import { certsHelp, runCerts } from '../commands/certs.ts';
 import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
 import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags.ts';
 import { addClustersCommands } from './clusters.ts';
+import { addCompletionCommands } from './completion.ts';
 import { addComposeCommands } from './compose.ts';
 import type { ProgramContext } from '../commands/context.ts';
 import { addDashboardCommand } from './dashboard.ts';
@@ -52,6 +53,7 @@ export function createProgram(context: ProgramContext): Command {
   for (const { kind, summary } of daemons) program.command(kind).description(summary).allowUnknownOption();
   program.commandsGroup('Other commands:').helpCommand('help [command]', 'display help for a command');
   addCertsCommand(program, context);
+  addCompletionCommands(program, context);
   const say = (line: string): void => context.screen.write(`${line}\n`);
   program
     .command('envtest')
@@ -146,10 +148,12 @@ function addCertsCommand(program: Command, { screen }: ProgramContext): void {
 function addObjectCommands(program: Command, context: ProgramContext): void {
   const { screen, env, signal } = context;
   const say = (line: string): void => screen.write(`${line}\n`);
-  const loadVerbs = () => import('../commands/verbs.ts');
-  const loadManifests = async (file: string | undefined) => {
-    const { readManifests } = await import('@flotilla/sdk/manifests');
-    return file === undefined ? [] : readManifests(file);
+  const loadManifests = async (files: readonly string[] = []) =>
+    files.flatMap((await import('@flotilla/sdk/manifests')).readManifests);
+  const fileHelp = 'manifest file or directory; - for standard input; may be repeated';
+  const gatherFiles = (file: string, before: readonly string[] = []): readonly string[] => {
+    if (/^https?:/.test(file)) throw new InvalidArgumentError('URLs are not supported.');
+    return [...before, file];
   };
   const connected = async (flags: KubeFlags, use: (connection: KubeConnection) => Promise<void>): Promise<void> => {
     const { openKubeConnection } = await import('@flotilla/sdk');
@@ -164,19 +168,18 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
   interface GetFlags extends KubeFlags {
     readonly allNamespaces?: boolean;
     readonly selector?: string;
-    readonly output?: 'wide' | 'yaml' | 'json';
+    readonly output?: 'wide' | 'yaml' | 'json' | 'name';
   }
-  withKube(program.command('get <resource> [name]'))
-    .description('show objects, for example: flotilla get pods')
+  withKube(program.command('get <objects...>'))
+    .description('show objects: get pods, get po,svc, get all, get TYPE NAME…, get TYPE/NAME…')
     .option('-A, --all-namespaces', 'list objects across all namespaces')
     .option('-l, --selector <labels>', 'label selector, such as app=web')
-    .addOption(new Option('-o, --output <format>', 'output format').choices(['wide', 'yaml', 'json']))
-    .action((resource: string, name: string | undefined, flags: GetFlags) =>
+    .addOption(new Option('-o, --output <format>', 'output format').choices(['wide', 'yaml', 'json', 'name']))
+    .action((args: string[], flags: GetFlags) =>
       connected(flags, async (connection) => {
-        const { namespace, allNamespaces = false, selector, output } = flags;
-        const query = { resource, name, namespace, allNamespaces, selector, output };
-        const { getText } = await loadVerbs();
-        say(await getText(connection, query));
+        const { getObjects } = await import('../verbs/get.ts');
+        const namespace = flags.allNamespaces ? undefined : flags.namespace;
+        await getObjects(connection, args, { namespace, selector: flags.selector, output: flags.output, tell: say });
       }),
     );
 
@@ -190,25 +193,24 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
 
   withKube(program.command('apply'))
     .description('create or update the objects in a manifest')
-    .requiredOption('-f, --filename <file>', 'manifest file or directory; - for standard input')
-    .action(async (flags: KubeFlags & { filename: string }) => {
+    .requiredOption('-f, --filename <file>', fileHelp, gatherFiles)
+    .action(async (flags: KubeFlags & { filename: string[] }) => {
       const manifests = await loadManifests(flags.filename);
-      const { applyManifests } = await loadVerbs();
+      const { applyManifests } = await import('../verbs/apply.ts');
       return connected(flags, (connection) =>
         applyManifests(connection, manifests, { namespace: flags.namespace, tell: say }),
       );
     });
 
-  withKube(program.command('delete [resource] [names...]'))
-    .description('delete objects: flotilla delete -f FILE, or flotilla delete RESOURCE NAME…')
-    .option('-f, --filename <file>', 'manifest file or directory; - for standard input')
-    .action(async (resource: string | undefined, names: string[], flags: KubeFlags & { filename?: string }) => {
+  withKube(program.command('delete [objects...]'))
+    .description('delete objects: delete -f FILE, delete TYPE NAME…, delete TYPE/NAME…')
+    .option('-f, --filename <file>', fileHelp, gatherFiles)
+    .option('-l, --selector <labels>', 'label selector, such as app=web')
+    .option('--all', 'delete all objects of the given types in the namespace')
+    .action(async (args: string[], flags: KubeFlags & { filename?: string[]; selector?: string; all?: boolean }) => {
       const manifests = await loadManifests(flags.filename);
-      const { deleteTargets, deletionTargets } = await loadVerbs();
-      return connected(flags, async (connection) => {
-        const what = { manifests, resource, names, namespace: flags.namespace };
-        await deleteTargets(connection, await deletionTargets(connection, what), say);
-      });
+      const { deleteObjects } = await import('../verbs/delete.ts');
+      return connected(flags, (connection) => deleteObjects(connection, args, { ...flags, manifests, tell: say }));
     });
 
   withKube(program.command('url [name]'))
@@ -224,23 +226,19 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
   interface LogsFlags extends KubeFlags {
     readonly container?: string;
     readonly follow?: boolean;
+    readonly previous?: boolean;
     readonly tail?: string;
   }
   withKube(program.command('logs <pod>'))
-    .description('print the logs of a pod, or of one pod of deploy/NAME')
+    .description('print the logs of a pod, or of one pod of TYPE/NAME, such as deploy/web')
     .option('-c, --container <name>', 'container name')
     .option('-f, --follow', 'stream the logs')
+    .option('-p, --previous', "print the logs of the container's previous run")
     .option('--tail <lines>', 'number of recent lines to print')
     .action((of: string, flags: LogsFlags) =>
       connected(flags, async (connection) => {
-        const { namespace, container, follow = false, tail } = flags;
-        const { openLogs } = await loadVerbs();
-        const log = await openLogs(connection, { of, namespace, container, follow, tail, signal });
-        try {
-          for await (const bytes of log) screen.write(bytes.toString());
-        } catch (cause) {
-          throw new OperatingError('API_UNREACHABLE', `the log broke off: ${messageOf(cause)}`, { cause });
-        }
+        const { printLogs } = await import('../verbs/logs.ts');
+        await printLogs(connection, { ...flags, of, write: screen.write, signal });
       }),
     );
 }

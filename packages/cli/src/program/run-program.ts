@@ -1,8 +1,9 @@
 /** Runs a command that people typed: gives it the terminal, ends it on a signal, and turns errors into one sentence. */
-import { codeOf, systemClock } from '@flotilla/base';
+import { OperatingError, codeOf, systemClock } from '@flotilla/base';
 import { CommanderError } from 'commander';
 import { failureText } from '../terminal/failure-text.ts';
 import type { Screen } from '../terminal/screen.ts';
+import { isForKubectl, kubectlHint, kubectlOnlyVerbs, withKubectlSyntax } from './kubectl-hint.ts';
 import { createProgram } from './program.ts';
 import { tellParent } from '../commands/up-detached.ts';
 
@@ -34,12 +35,18 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
   const program = createProgram({ screen: ownScreen(), env: process.env, signal: stopping.signal });
   program.exitOverride();
   for (const command of program.commands) command.exitOverride();
+  const args = argv.slice(2);
   try {
-    await program.parseAsync(argv);
+    if (kubectlOnlyVerbs.includes(args[0] ?? ''))
+      throw new OperatingError('INVALID_OPTIONS', kubectlHint(args, process.env));
+    await program.parseAsync(withKubectlSyntax(args), { from: 'user' });
     return 0;
   } catch (error) {
     // Commander has already printed the error; asking for help is no error.
-    if (error instanceof CommanderError) return error.exitCode;
+    if (error instanceof CommanderError) {
+      if (isForKubectl(args, error)) process.stderr.write(`flotilla: ${kubectlHint(args, process.env)}\n`);
+      return error.exitCode;
+    }
     // An interrupted `init` or `join` says what it has undone, and a build where it was.
     if (stopping.signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(codeOf(error) ?? ''))
       return mustFinish.includes(argv[2] ?? '') ? 130 : 0;

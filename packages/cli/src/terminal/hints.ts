@@ -15,11 +15,14 @@ function commandWord(script: string): string {
   return isOnPath ? basename(script) : pathWord(script, './');
 }
 
+export function shellWord(text: string): string {
+  return /^[\w./-][\w./,:=@-]*$/.test(text) ? text : shellQuote(text);
+}
+
 /** A path below the working directory is written relative to it, behind `prefix`. Any other path is absolute. */
 export function pathWord(path: string, prefix = ''): string {
-  const word = (text: string): string => (/^[\w./-]+$/.test(text) ? text : shellQuote(text));
   const fromHere = relative('.', path) || '.';
-  return fromHere.startsWith('..') || isAbsolute(fromHere) ? word(resolve(path)) : prefix + word(fromHere);
+  return fromHere.startsWith('..') || isAbsolute(fromHere) ? shellWord(resolve(path)) : prefix + shellWord(fromHere);
 }
 
 /** Returns ` --state-dir PATH`, or nothing for the default directory. */

@@ -1,0 +1,57 @@
+/** `flotilla apply`. */
+import {
+  type ApiResource,
+  type KubeConnection,
+  discoverResources,
+  findKind,
+  resourcePath,
+  successful,
+  textOf,
+} from '@flotilla/sdk';
+import type { Manifest } from '@flotilla/sdk/manifests';
+import { label, metadataOf } from './targets.ts';
+
+/** Creates each object, or changes it to what the manifest says. Calls `tell` after each. */
+export async function applyManifests(
+  connection: KubeConnection,
+  manifests: readonly Manifest[],
+  options: { namespace: string; tell: (line: string) => void; onlyCreates?: boolean },
+): Promise<void> {
+  const resources = await discoverResources(connection);
+  for (const manifest of manifests) {
+    const resource = findKind(resources, manifest.apiVersion, manifest.kind);
+    const namespace = manifest.namespace ?? options.namespace;
+    const verb = await applyOne(connection, resource, { ...manifest, namespace }, options);
+    if (verb !== undefined) options.tell(`${label(resource, manifest.name)} ${verb}`);
+  }
+}
+
+async function applyOne(
+  connection: KubeConnection,
+  resource: ApiResource,
+  manifest: Manifest,
+  { onlyCreates = false },
+): Promise<string | undefined> {
+  const { name, namespace, object } = manifest;
+  const path = resourcePath(resource, { name, namespace });
+  const query = '?fieldManager=flotilla&fieldValidation=Strict';
+  const present = await connection.send({ method: 'GET', path });
+  if (present.status === 404) {
+    const collection = resourcePath(resource, { namespace });
+    const body = { type: 'application/json', value: object };
+    successful(await connection.send({ method: 'POST', path: collection + query, body }));
+    return 'created';
+  }
+  const before = versionOf(successful(present));
+  if (onlyCreates) return undefined;
+  const patch = (type: string) =>
+    connection.send({ method: 'PATCH', path: path + query, body: { type, value: object } });
+  const strategic = await patch('application/strategic-merge-patch+json');
+  // A custom resource takes no strategic patch.
+  const after = successful(strategic.status === 415 ? await patch('application/merge-patch+json') : strategic);
+  return versionOf(after) === before ? 'unchanged' : 'configured';
+}
+
+function versionOf(object: unknown): string {
+  return textOf(metadataOf(object)['resourceVersion']);
+}

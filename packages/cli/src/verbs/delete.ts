@@ -1,0 +1,56 @@
+/** `flotilla delete`. */
+import {
+  type Fields,
+  type KubeConnection,
+  discoverResources,
+  findKind,
+  listOf,
+  successful,
+  textOf,
+} from '@flotilla/sdk';
+import type { Manifest } from '@flotilla/sdk/manifests';
+import { type Scope, type Target, invalid, label, metadataOf, pathOf, targetsOf } from './targets.ts';
+
+export interface DeleteOptions extends Scope {
+  readonly manifests: readonly Manifest[];
+  readonly all?: boolean | undefined;
+  readonly tell: (line: string) => void;
+}
+
+/** A missing object is reported, but is not an error. */
+export async function deleteObjects(
+  connection: KubeConnection,
+  args: readonly string[],
+  options: DeleteOptions,
+): Promise<void> {
+  const { manifests, namespace, selector, all = false, tell } = options;
+  const hasNames = args.length > 1 || args.some((arg) => arg.includes('/'));
+  const hasFile = manifests.length > 0;
+  if ([hasNames, hasFile, selector, all].filter(Boolean).length !== 1 || hasFile === args.length > 0)
+    throw invalid(
+      'name the objects to delete in one way: TYPE NAME…, TYPE/NAME…, TYPE -l SELECTOR, TYPE --all, or -f FILE',
+    );
+  const resources = await discoverResources(connection);
+  const targets: readonly Target[] = hasFile
+    ? manifests.map((one) => ({
+        resource: findKind(resources, one.apiVersion, one.kind),
+        name: one.name,
+        namespace: one.namespace ?? namespace,
+      }))
+    : targetsOf(resources, args, { namespace, selector });
+  const objects = (await Promise.all(targets.map((target) => objectsOf(connection, target)))).flat();
+  if (objects.length === 0) tell('No resources found');
+  for (const object of objects) {
+    const body = { type: 'application/json', value: { propagationPolicy: 'Background' } };
+    const answer = await connection.send({ method: 'DELETE', path: pathOf(object), body });
+    if (answer.status !== 404) successful(answer);
+    tell(`${label(object.resource, object.name)} ${answer.status === 404 ? 'not found' : 'deleted'}`);
+  }
+}
+
+async function objectsOf(connection: KubeConnection, target: Target) {
+  const { resource, namespace, name } = target;
+  if (name !== undefined) return [{ resource, namespace, name }];
+  const { items } = successful(await connection.send({ method: 'GET', path: pathOf(target) })) as Fields;
+  return listOf(items).map((object) => ({ resource, namespace, name: textOf(metadataOf(object)['name']) }));
+}

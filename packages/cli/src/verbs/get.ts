@@ -1,0 +1,109 @@
+/** `flotilla get`. It prints what kubectl prints. */
+import { OperatingError, messageOf } from '@flotilla/base';
+import {
+  type ApiResource,
+  type Fields,
+  type KubeConnection,
+  discoverResources,
+  listOf,
+  successful,
+  textOf,
+} from '@flotilla/sdk';
+import { stringify } from 'yaml';
+import { textTable } from '../terminal/text-table.ts';
+import { type Scope, type Target, metadataOf, pathOf, targetsOf } from './targets.ts';
+
+const tableAccept = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
+
+export interface GetOptions extends Scope {
+  /** Default: a table with the usual columns. */
+  readonly output?: 'wide' | 'yaml' | 'json' | 'name' | undefined;
+  readonly tell: (text: string) => void;
+}
+
+interface Found extends Target {
+  readonly body: Fields;
+}
+
+/** Prints all that it could read. @throws OperatingError that names the rest */
+export async function getObjects(
+  connection: KubeConnection,
+  args: readonly string[],
+  options: GetOptions,
+): Promise<void> {
+  const { output, tell, ...scope } = options;
+  const targets = targetsOf(await discoverResources(connection), args, scope);
+  const isTable = output === undefined || output === 'wide';
+  const results = await Promise.allSettled(
+    targets.map(async (target): Promise<Found> => {
+      const request = { method: 'GET', path: pathOf(target), ...(isTable && { accept: tableAccept }) } as const;
+      return { ...target, body: successful(await connection.send(request)) as Fields };
+    }),
+  );
+  const found = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
+  const failures = results.flatMap((result) => (result.status === 'rejected' ? messageOf(result.reason) : []));
+  const text = found.length === 0 ? '' : (isTable ? tablesText : objectsText)(found, targets, options);
+  if (text !== '') tell(text);
+  if (failures.length > 0) throw new OperatingError('GET_FAILED', [...new Set(failures)].join('\n'));
+  if (text !== '' || !isTable) return;
+  const isInNamespace = scope.namespace !== undefined && targets.every(({ resource }) => resource.namespaced);
+  process.stderr.write(`No resources found${isInNamespace ? ` in ${scope.namespace} namespace.` : ''}\n`);
+}
+
+/** One named object is printed as it is, and anything else as a List. */
+function objectsText(found: readonly Found[], targets: readonly Target[], { output }: GetOptions): string {
+  if (output === 'name')
+    return found.flatMap((one) => objectsOf(one).map((object) => kindPrefix(one.resource) + nameOf(object))).join('\n');
+  const items = found.flatMap(objectsOf);
+  const isSingle = targets.length === 1 && targets[0]?.name !== undefined;
+  const value = isSingle ? items[0] : { apiVersion: 'v1', kind: 'List', items };
+  if (output === 'json') return JSON.stringify(value, undefined, 4);
+  // kubectl reads YAML 1.1, in which a bare `yes` or `on` is not a string.
+  return stringify(value, { compat: 'yaml-1.1', lineWidth: 0 }).replace(/\n$/, '');
+}
+
+function objectsOf({ resource, name, body }: Found): readonly Fields[] {
+  return (name === undefined ? listOf(body['items']) : [body]).map((object) => ({
+    apiVersion: body['apiVersion'],
+    kind: resource.kind,
+    ...object,
+    metadata: { ...metadataOf(object), managedFields: undefined },
+  }));
+}
+
+function tablesText(found: readonly Found[], targets: readonly Target[], { output, namespace }: GetOptions): string {
+  const resources = [...new Set(targets.map(({ resource }) => resource))];
+  const texts = resources.flatMap((resource) => {
+    const tables = found.filter((one) => one.resource === resource).map(tableOf);
+    const columns = listOf(tables[0]?.['columnDefinitions']).flatMap(({ name, priority = 0, format }, i) => {
+      const prefix = resources.length > 1 && format === 'name' ? kindPrefix(resource) : '';
+      const cell = (row: Fields): string => prefix + cellText(row, i);
+      return output === 'wide' || priority === 0 ? { heading: textOf(name).toUpperCase(), cell } : [];
+    });
+    if (namespace === undefined && resource.namespaced)
+      columns.unshift({ heading: 'NAMESPACE', cell: (row) => textOf(metadataOf(row['object'])['namespace']) });
+    const rows = tables.flatMap((table) => listOf(table['rows'])).map((row) => columns.map(({ cell }) => cell(row)));
+    return rows.length === 0 ? [] : textTable([columns.map(({ heading }) => heading), ...rows]);
+  });
+  return texts.join('\n\n');
+}
+
+/** An aggregated API server may not serve tables. */
+function tableOf(found: Found): Fields {
+  if (found.body['kind'] === 'Table') return found.body;
+  const rows = objectsOf(found).map((object) => ({ object, cells: [nameOf(object)] }));
+  return { columnDefinitions: [{ name: 'Name', format: 'name' }], rows };
+}
+
+function cellText({ cells }: Fields, i: number): string {
+  const cell: unknown = Array.isArray(cells) ? cells[i] : undefined;
+  return typeof cell === 'string' || typeof cell === 'number' || typeof cell === 'boolean' ? String(cell) : '';
+}
+
+function nameOf(object: Fields): string {
+  return textOf(metadataOf(object)['name']);
+}
+
+function kindPrefix({ kind, group }: ApiResource): string {
+  return `${kind.toLowerCase()}${group && `.${group}`}/`;
+}

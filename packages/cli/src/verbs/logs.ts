@@ -1,0 +1,61 @@
+/** `flotilla logs`. */
+import { type LabelSelector, type Pod, labelSelectorText, requirementsOf } from '@flotilla/api';
+import { restPath, restQuery } from '@flotilla/api-client/rest';
+import { OperatingError, messageOf } from '@flotilla/base';
+import { type KubeConnection, discoverResources, findResource, successful } from '@flotilla/sdk';
+import { type Target, pathOf, targetsOf } from './targets.ts';
+
+export interface LogsOptions {
+  /** A pod's name, or `TYPE/NAME` for one of its pods. */
+  readonly of: string;
+  readonly namespace: string;
+  readonly container?: string | undefined;
+  readonly follow?: boolean | undefined;
+  readonly previous?: boolean | undefined;
+  readonly tail?: string | undefined;
+  readonly write: (text: string) => void;
+  readonly signal: AbortSignal;
+}
+
+export async function printLogs(connection: KubeConnection, options: LogsOptions): Promise<void> {
+  const { namespace, follow, previous, tail, write, signal } = options;
+  const pod = await podOf(connection, options);
+  const container = options.container ?? defaultContainer(pod);
+  const path =
+    restPath({ group: '', version: 'v1', resource: 'pods', namespace, name: pod.metadata.name, subresource: 'log' }) +
+    restQuery({ container, follow, previous, tailLines: tail === '-1' ? undefined : tail });
+  const log = await connection.stream({ method: 'GET', path, accept: '*/*', signal });
+  try {
+    for await (const text of log.setEncoding('utf8') as AsyncIterable<string>) write(text);
+  } catch (cause) {
+    throw new OperatingError('API_UNREACHABLE', `the log broke off: ${messageOf(cause)}`, { cause });
+  }
+}
+
+function defaultContainer({ metadata, spec }: Pod): string | undefined {
+  const names = spec.containers.map(({ name }) => name);
+  const annotated = names.find((name) => name === metadata.annotations?.['kubectl.kubernetes.io/default-container']);
+  if (annotated === undefined && names.length > 1)
+    process.stderr.write(`Defaulted container "${names[0]}" out of: ${names.join(', ')}\n`);
+  return annotated ?? names[0];
+}
+
+async function podOf(connection: KubeConnection, { of, namespace }: LogsOptions): Promise<Pod> {
+  const get = async (target: Target) => successful(await connection.send({ method: 'GET', path: pathOf(target) }));
+  const resources = await discoverResources(connection);
+  const pods = findResource(resources, 'pods');
+  const [target] = targetsOf(resources, [of.includes('/') ? of : `pods/${of}`], { namespace }) as [Target];
+  if (target.resource === pods) return (await get(target)) as Pod;
+  const given = ((await get(target)) as { readonly spec?: { readonly selector?: object } }).spec?.selector ?? {};
+  // Services and ReplicationControllers have a plain map.
+  const labels = target.resource.group === '' ? { matchLabels: given } : given;
+  const selector = labelSelectorText(requirementsOf(labels as LabelSelector));
+  const items = selector
+    ? ((await get({ resource: pods, namespace, selector })) as { items: readonly Pod[] }).items
+    : [];
+  const pod =
+    items.find(({ metadata, status }) => status?.phase === 'Running' && !metadata.deletionTimestamp) ?? items[0];
+  if (!pod) throw new OperatingError('NO_PODS', `${of} has no pods`);
+  if (items.length > 1) process.stderr.write(`Found ${items.length} pods, using pod/${pod.metadata.name}\n`);
+  return pod;
+}

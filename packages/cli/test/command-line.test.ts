@@ -1,0 +1,34 @@
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import t from 'tap';
+
+const command = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
+
+function bash(script: string): string {
+  const flotilla = `flotilla() { "${process.execPath}" "${command}" "$@"; }`;
+  return spawnSync('bash', ['-c', `exec 2>&1; ${flotilla}; ${script}`], { encoding: 'utf8' }).stdout;
+}
+
+void t.test('bash completes commands, flags and their choices', (t) => {
+  const cases = {
+    'image bu': 'build',
+    'get pods --all': '--all-namespaces',
+    'get --output = y': 'yaml',
+    'addons enable --cluster list ingress reg': 'registry',
+    'apply -f ""': '',
+  };
+  const script = `eval "$(flotilla completion bash)"
+    tab() { COMP_WORDS=(flotilla "$@"); COMP_CWORD=$#; _flotilla flotilla "\${!#}"; echo "\${COMPREPLY[*]}"; }
+    tab ${Object.keys(cases).join('; tab ')}`;
+  t.equal(bash(script), `${Object.values(cases).join('\n')}\n`);
+  t.end();
+});
+
+void t.test("what only kubectl can do is answered with kubectl's command", (t) => {
+  t.equal(
+    bash(`flotilla exec web --kubeconfig /k -it -- sh -c 'a b' --config x; echo $?`),
+    "flotilla: use kubectl for that: kubectl --kubeconfig /k exec web -it -- sh -c 'a b' --config x\n1\n",
+  );
+  t.match(bash('flotilla get po -w --kubeconfig=/k'), /unknown option '-w'[^]*: kubectl --kubeconfig \/k get po -w\n$/);
+  t.end();
+});
