@@ -20,8 +20,9 @@ const mediaTypes = new Map([
   ['svg', 'image/svg+xml'],
 ]);
 
-/** The page loads from this server alone, and no other page may frame it. The terminal writes styles of its own. */
-const policy = "default-src 'self'; style-src 'self' 'unsafe-inline'; base-uri 'none'; frame-ancestors 'none'";
+/** The page loads from this server alone, and no other page may frame it. The terminal and the editor write styles of their own. */
+const policy =
+  "default-src 'self'; style-src 'self' 'unsafe-inline'; object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /** Answers a request for a path below `pageRoot`; undefined where the directory has no such file. */
 export async function pageFile({ directory, whyDisabled }: Dashboard, exchange: Exchange): Promise<Answer | undefined> {
