@@ -23,7 +23,7 @@ function allows(importer: string, [, type, name = '', entry]: RegExpExecArray): 
   const cell = table.get(importer) ?? '';
   const rows = [...table.keys()];
   if (entry?.startsWith('/test/') || name === 'cli' || name === 'simulator') return false;
-  if (cell.startsWith('types of') && !type) return false;
+  if (cell.startsWith('types of') && !type) return Boolean(entry) && cell.includes(`\`${name}${entry}\``);
   if (cell === 'all above') return rows.indexOf(name) < rows.indexOf(importer);
   return name === 'base' || cell.includes(`\`${name}\``);
 }

@@ -1,59 +1,68 @@
-/** The frame of the dashboard: the bar at the top, the keys, and the page that the address names. */
+/** The frame of the dashboard: the sidebar, the keys, and the page that the address names. */
 import { type VNode, render } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
-import { pathOf } from './objects/kinds.ts';
-import { linkTo, useRoute } from './objects/route.ts';
-import { EventsPage } from './pages/events.tsx';
+import { useErrorBoundary, useLayoutEffect, useState } from 'preact/hooks';
+import { Menu, mainPages, pages } from './menu.tsx';
+import { type Route, linkTo, useRoute } from './objects/route.ts';
+import { KindPage } from './pages/kinds.tsx';
 import { ObjectPage } from './pages/object/page.tsx';
-import { OverviewPage } from './pages/overview.tsx';
-import { PodsPage } from './pages/pods.tsx';
-import { WorkloadsPage } from './pages/workloads.tsx';
+import { Notice, Problems } from './parts/marks.tsx';
 import { NamespaceChoice } from './parts/namespace-choice.tsx';
-
-const pages = [
-  { page: 'overview', title: 'Overview', Page: OverviewPage },
-  { page: 'workloads', title: 'Workloads', Page: WorkloadsPage },
-  { page: 'pods', title: 'Pods', Page: PodsPage },
-  { page: 'events', title: 'Events', Page: EventsPage },
-] as const;
+import { resourceOf, useDiscovery } from './server/discovery.ts';
+import { useUsage } from './server/use-usage.ts';
 
 function Dashboard(): VNode {
-  const { place, namespace } = useRoute();
-  const shown = 'page' in place ? (pages.find(({ page }) => page === place.page) ?? pages[0]) : undefined;
+  const route = useRoute();
+  const { place, namespace } = route;
+  const discovery = useDiscovery();
+  // Collect on every page, so that a chart has a history when it appears.
+  useUsage(namespace);
+  const [isMenuOpen, setIsMenuOpen] = useState(false);
+  const page = 'page' in place ? place.page : place.object.kind;
+  const key = 'page' in place ? page : JSON.stringify(place.object);
+  const title =
+    'page' in place ? (pages.find((one) => one.page === page) ?? resourceOf(page))?.title : place.object.name;
+  useLayoutEffect(() => {
+    document.title = `${title ?? page} · Flotilla`;
+    setIsMenuOpen(false);
+    scrollTo(0, 0);
+  }, [key, title]);
   return (
     <>
-      <header>
+      <header class={isMenuOpen ? 'open' : undefined}>
         <strong>
-          <img src="icon.svg" alt="" width="22" height="22" /> Flotilla
+          <img src="icon.svg" alt="" width="24" height="24" /> Flotilla
         </strong>
-        <nav aria-label="Pages">
-          {pages.map(({ page, title }) => (
-            <a key={page} href={linkTo({ page })} aria-current={page === shown?.page && 'page'}>
-              {title}
-            </a>
-          ))}
-        </nav>
-        <NamespaceChoice
-          namespace={namespace}
-          onChoice={(chosen) => location.assign(linkTo(shown ?? pages[0], chosen))}
-        />
-        <ThemeSwitch />
+        <NamespaceChoice namespace={namespace} onChoice={(chosen) => location.assign(linkTo({ page }, chosen))} />
+        <button class="menu" aria-expanded={isMenuOpen} onClick={() => setIsMenuOpen(!isMenuOpen)}>
+          Menu
+        </button>
+        <Menu current={page} resources={discovery.value ?? []} />
+        <footer class="bar">
+          <small>
+            <kbd>1</kbd>–<kbd>{mainPages.length}</kbd> pages
+            <br />
+            <kbd>/</kbd> search
+          </small>
+          <ThemeSwitch />
+        </footer>
       </header>
-      <main>
-        {shown && <shown.Page namespace={namespace} />}
-        {'object' in place && <ObjectPage key={pathOf(place.object)} reference={place.object} tab={place.tab} />}
-      </main>
-      <footer>
-        <kbd>1</kbd> to <kbd>4</kbd> choose a page, <kbd>/</kbd> filters a list.
-      </footer>
+      <main>{discovery.value ? <Content key={key} {...route} /> : <Problems readings={[discovery]} />}</main>
     </>
   );
 }
 
+function Content({ place, namespace }: Route): VNode {
+  const [error] = useErrorBoundary((thrown) => reportError(thrown)) as [Error | undefined, unknown];
+  if (error) return <Notice tone="bad">Failed to show this page: {error.message}</Notice>;
+  if ('object' in place) return <ObjectPage reference={place.object} tab={place.tab} />;
+  const Page = pages.find(({ page }) => page === place.page)?.Page;
+  return Page ? <Page namespace={namespace} /> : <KindPage kind={place.page} namespace={namespace} />;
+}
+
 function onKey(event: KeyboardEvent): void {
-  const isTyping = event.target instanceof Element && event.target.matches('input, textarea, select');
-  if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-  const page = pages[Number(event.key) - 1];
+  const isTyping = event.target instanceof Element && event.target.closest('input, textarea, select, [role=textbox]');
+  if (isTyping || document.querySelector('dialog') || event.ctrlKey || event.metaKey || event.altKey) return;
+  const page = mainPages[Number(event.key) - 1];
   if (page) location.assign(linkTo(page));
   if (event.key !== '/') return;
   event.preventDefault();

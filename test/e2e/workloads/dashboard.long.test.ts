@@ -1,18 +1,20 @@
-/** The dashboard in a real browser, on a real cluster. With PICTURES=DIRECTORY, the test keeps a picture of each page that it visits. */
-import { execFileSync, spawn } from 'node:child_process';
+/** The dashboard in a real browser, on a real cluster. */
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { kubeconfigOf, loadKubeconfig } from '@flotilla/api-client';
 import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
-import { type Locator, type Page, chromium } from 'playwright-core';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
-import { exampleManifest, flotillaCommand, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
+import { exampleManifest, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
+import { testAnswers } from './dashboard/answers.ts';
+import { fitsScreens, linkIn, openDashboard, shows } from './dashboard/browser.ts';
+import { testChanges } from './dashboard/changes.ts';
 
-/** A row has more than four elements, so a table that drew all rows would have over 1,000 at either size. */
+/** A row has more than four elements, so a table that drew all rows would have over 4,000. */
 const manyPods = 1000;
 
 /** Starts a command of `flotilla` that runs until the test ends. Returns a function that gives its output so far. */
@@ -28,48 +30,14 @@ function startCommand(t: Test, ...args: string[]): () => string {
   return () => printed;
 }
 
-async function linkIn(printed: () => string): Promise<string> {
-  const link = (): string => /http:\S+\/dashboard\/\S*/.exec(printed())?.[0] ?? '';
-  await until('the link is printed', () => link() !== '');
-  return link();
-}
-
-async function shows(t: Test, place: Locator, text: string | RegExp): Promise<void> {
-  await t.resolves(place.filter({ hasText: text }).first().waitFor(), `it shows ${String(text)}`);
-}
-
-async function fitsScreens(t: Test, page: Page, name: string): Promise<void> {
-  const directory = process.env['PICTURES'];
-  for (const width of [390, 1280]) {
-    await page.setViewportSize({ width, height: 800 });
-    t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, `${name} fits ${width} pixels`);
-    if (directory) await page.screenshot({ path: join(directory, `${name}-${width}.png`) });
-  }
-}
-
 t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t) => {
   const cluster = await startCluster(t, {
     ...smallCluster,
     ...(isFullSize && { processes: 'separate', brains: 3 }),
     monitorGraceSeconds: 300,
   });
-  const kubectl = async (words: string, input = ''): Promise<string> => {
-    const env = { ...process.env, HOME: cluster.directory, KUBECONFIG: cluster.kubeconfig };
-    const { code, stdout, stderr } = await runCommand('kubectl', words.split(' '), { env, input });
-    if (code !== 0) throw new Error(`kubectl ${words}: ${stderr}`);
-    return stdout.trim();
-  };
-  const link = await linkIn(cluster.printed);
-  const browser = await chromium.launch({ executablePath: execFileSync('which', ['chromium']).toString().trim() });
-  t.teardown(() => browser.close());
-  const page = await browser.newPage();
-  page.setDefaultTimeout(120_000);
-  const crashes: Error[] = [];
-  page.on('pageerror', (error) => crashes.push(error));
-  const region = (name: string): Locator => page.locator(`section[aria-label="${name}"]`);
-  const rows = (name: string): Locator => region(name).locator('tbody tr');
-  const follow = (name: string | RegExp): Promise<void> =>
-    page.getByRole('link', { name, exact: true }).first().press('Enter');
+  const dashboard = await openDashboard(t, cluster);
+  const { link, page, dialog, crashes, kubectl, region, rows, follow, press } = dashboard;
 
   await t.test('nothing passes without the secret of the link', async (t) => {
     for (const path of ['/api/v1/secrets', `/${'x'.repeat(22)}/api/v1/secrets`]) {
@@ -112,7 +80,12 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     await shows(t, page.getByRole('log'), 'listening on 8080');
     const first = await page.getByRole('log').textContent();
     await until('the log grows', async () => (await page.getByRole('log').textContent()) !== first);
+    await page.getByRole('searchbox').fill('LISTENING');
+    await shows(t, page.locator('mark'), 'listening');
+    t.equal(await page.getByRole('log').textContent(), 'listening on 8080\n');
     await fitsScreens(t, page, 'logs');
+    const [download] = await Promise.all([page.waitForEvent('download'), follow('Download')]);
+    t.match(readFileSync(await download.path(), 'utf8'), 'GET /');
     await follow('Terminal');
     await shows(t, page.locator('.xterm-rows'), /[$#]/);
     await page.keyboard.type('echo $((6*7))-$POD_NAME\n');
@@ -136,24 +109,8 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     t.equal(await ground(), dark);
   });
 
-  await t.test('the server checks YAML while it is typed, and stores it when it is saved', async (t) => {
-    await kubectl('create service clusterip idle --tcp=80');
-    await page.goto(`${link}#/Service/default/idle/yaml`);
-    const editor = page.getByRole('textbox', { name: 'YAML' });
-    const text = await editor.inputValue();
-    const port = (): Promise<string> => kubectl('get service idle -o jsonpath={.spec.ports[0].port}');
-    await editor.fill(text.replace(' port: 80', ' port: 80000'));
-    await shows(t, page.getByRole('status'), 'spec.ports[0].port: Invalid value: 80000');
-    await fitsScreens(t, page, 'yaml');
-    await editor.fill(text.replace('selector:', 'selecter:'));
-    await shows(t, page.getByRole('status'), 'unknown field "spec.selecter"');
-    await editor.fill(text.replace(' port: 80', ' port: 81'));
-    await shows(t, page.getByRole('status'), 'would accept');
-    t.equal(await port(), '80');
-    await page.getByRole('button', { name: 'Save' }).press('Enter');
-    await shows(t, page.getByRole('status'), 'Saved');
-    t.equal(await port(), '81');
-  });
+  await testAnswers(t, dashboard);
+  await testChanges(t, dashboard);
 
   await t.test('the page has the rights of its caller, and no others', async (t) => {
     await kubectl('create serviceaccount guest');
@@ -172,14 +129,19 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     await follow(/^web-\w+-\w+$/);
     await follow('Terminal');
     await shows(t, page.locator('.xterm-rows'), 'Could not open a shell');
+    await press('Delete');
+    await shows(t, dialog, 'Delete Pod web-');
+    await press('Delete');
+    await shows(t, dialog, /guest" cannot delete resource "pods"/);
   });
 
   await t.test(
     `it goes on after the API server was killed, and draws ${manyPods} pods with few elements`,
     fullSizeOnly,
     async (t) => {
+      await kubectl('delete statefulsets,daemonsets --all');
       await page.goto(`${link}#/pods`);
-      await shows(t, region('Pods'), 'Pods 4');
+      await shows(t, region('Pods'), 'Pods 2');
       const pid = cluster.pidOf('apiserver-1');
       cluster.kill('apiserver-1');
       await cluster.untilBack('apiserver-1', pid);
@@ -189,8 +151,8 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
         (await kubectl('get nodes -o custom-columns=:.spec.taints')).match(/<none>/g)?.length;
       await until('the nodes take pods', async () => (await untainted()) === 12);
       await kubectl(`create deployment many --image=none --replicas=${manyPods}`);
-      await shows(t, region('Pods'), `Pods ${manyPods + 4}`);
-      t.ok((await page.locator('*').count()) < 1_000);
+      await shows(t, region('Pods'), `Pods ${manyPods + 2}`);
+      t.ok((await page.locator('*').count()) < 2_000);
       await page.keyboard.press('/');
       await page.keyboard.type('many running');
       await shows(t, region('Pods'), `Pods ${manyPods}`);

@@ -1,9 +1,11 @@
 /** How an object is doing: a word for it, and the reason where it is pending or blocked. */
-import type { Job, KubeObject, Node, Pod } from '@flotilla/api';
+import type { ContainerStatus, Job, KubeObject, Node, Pod } from '@flotilla/api';
+import { serviceProblem } from '@flotilla/api/urls';
 import { isKind } from './kinds.ts';
 
 export interface Health {
   readonly tone: 'good' | 'waiting' | 'bad' | 'done';
+  /** Empty for an object that has no state. */
   readonly word: string;
   /** The reason, when the object needs attention. */
   readonly why?: string | undefined;
@@ -17,7 +19,9 @@ export interface Condition {
 }
 
 export function conditionsOf(object: KubeObject): readonly Condition[] {
-  return (object as { status?: { conditions?: readonly Condition[] } }).status?.conditions ?? [];
+  // The status of a custom resource may have any shape.
+  const conditions = (object as { status?: { conditions?: unknown } }).status?.conditions;
+  return Array.isArray(conditions) ? (conditions as Condition[]).filter(Boolean) : [];
 }
 
 function conditionOf(object: KubeObject, type: string, status: 'True' | 'False'): Condition | undefined {
@@ -40,10 +44,28 @@ export function healthOf(object: KubeObject): Health {
   if (isKind(object, 'DaemonSet')) {
     return replicaHealth(object, { ready: object.status?.numberReady, wanted: object.status?.desiredNumberScheduled });
   }
-  if (isKind(object, 'Deployment') || isKind(object, 'StatefulSet') || isKind(object, 'ReplicaSet')) {
+  if (isKind(object, 'Deployment', 'StatefulSet', 'ReplicaSet')) {
     return replicaHealth(object, { ready: object.status?.readyReplicas, wanted: object.spec.replicas });
   }
-  return { tone: 'done', word: (object as { status?: { phase?: string } }).status?.phase ?? 'Present' };
+  const unserved = isKind(object, 'Service') && serviceProblem(object);
+  return unserved ? { tone: 'bad', word: 'Not served', why: unserved } : conventionalHealth(object);
+}
+
+const phases = [
+  { tone: 'good', pattern: /^(Active|Available|Bound|Ready|Running)$/ },
+  { tone: 'waiting', pattern: /^(Pending|Starting|Waiting)$/ },
+  { tone: 'bad', pattern: /^(Failed|Lost|Unhealthy)$/ },
+] as const;
+
+/** The health of any other kind, by its main condition or its phase. */
+function conventionalHealth(object: KubeObject): Health {
+  const main = conditionsOf(object).find(({ type = '' }) => ['Ready', 'Available', 'Established'].includes(type));
+  if (main)
+    return main.status === 'True'
+      ? { tone: 'good', word: main.type ?? '' }
+      : { ...failing(main), word: `Not ${main.type?.toLowerCase()}` };
+  const { phase = '', message } = (object as { status?: { phase?: string; message?: string } }).status ?? {};
+  return { tone: phases.find(({ pattern }) => pattern.test(phase))?.tone ?? 'done', word: phase, why: message };
 }
 
 function whyItStays(object: KubeObject): string | undefined {
@@ -78,6 +100,20 @@ function podHealth(pod: Pod): Health {
     word: phase === 'Running' ? 'Not ready' : phase,
     why: conditionOf(pod, 'Ready', 'False')?.message,
   };
+}
+
+export function containerHealth(status: ContainerStatus | undefined): Health {
+  const { name = '', state, lastState, ready, restartCount } = status ?? {};
+  const { running, waiting, terminated } = state ?? {};
+  const why = lastState?.terminated && `${howItEnded(name, lastState.terminated)}; restarts: ${restartCount}`;
+  if (running) return ready ? { tone: 'good', word: 'Running', why } : { tone: 'waiting', word: 'Not ready', why };
+  if (terminated)
+    return terminated.exitCode
+      ? failing({ ...terminated, message: howItEnded(name, terminated) })
+      : { tone: 'done', word: 'Completed' };
+  if (waiting?.reason && !usualWaits.has(waiting.reason))
+    return failing({ ...waiting, message: why ?? waiting.message });
+  return { tone: 'waiting', word: waiting?.reason ?? 'Waiting' };
 }
 
 function howItEnded(

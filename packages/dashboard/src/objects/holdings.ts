@@ -6,10 +6,14 @@ export function controllerOf({ metadata }: KubeObject): string | undefined {
   return metadata.ownerReferences?.find(({ controller }) => controller)?.uid;
 }
 
-/** Node name → the pods that take room on the node. */
+/** True if the pod is scheduled and has not ended. */
+export function occupiesNode({ spec, status }: Pod): boolean {
+  return Boolean(spec.nodeName) && status?.phase !== 'Succeeded' && status?.phase !== 'Failed';
+}
+
+/** Node name → the pods that occupy the node. */
 export function podsByNode(pods: readonly Pod[]): ReadonlyMap<string | undefined, readonly Pod[]> {
-  const living = pods.filter(({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed');
-  return Map.groupBy(living, ({ spec }) => spec.nodeName);
+  return Map.groupBy(pods.filter(occupiesNode), ({ spec }) => spec.nodeName);
 }
 
 /** The uid of a workload → its pods. The pods of a ReplicaSet or a Job count for the Deployment or CronJob above it too. */
@@ -25,15 +29,8 @@ export function podsByWorkload(
   return held;
 }
 
-/** The sum of what the pods' containers request, in cores or bytes. */
-export function requested(pods: readonly Pod[], resource: 'cpu' | 'memory'): number {
-  const containers = pods.flatMap(({ spec }) => spec.containers);
-  return containers.reduce((sum, { resources }) => sum + amountOf(resources?.requests?.[resource]), 0);
-}
-
-/** A quantity that the server has checked, such as `250m` or `1Gi`, as a number that is exact enough to draw. */
-export function amountOf(quantity: string | number = 0): number {
-  const [, digits, prefix = '_', binary] = /^(.*?)([numkKMGTPE])?(i)?$/.exec(String(quantity)) ?? [];
-  const power = 'num_kMGTPE'.indexOf(prefix.replace('K', 'k')) - 3;
-  return Number(digits) * (binary ? 1024 : 1000) ** power;
+/** The workloads that no other one of the list controls. */
+export function topLevel(workloads: readonly KubeObject[]): readonly KubeObject[] {
+  const uids = new Set(workloads.map(({ metadata }) => metadata.uid));
+  return workloads.filter((workload) => !uids.has(controllerOf(workload)));
 }

@@ -1,58 +1,73 @@
-/** The kinds that the page shows, and their paths at the API server. */
+/**
+ * Names for kinds and objects. A kind that the page has code for goes by its plain name, as does one of the core group. Any other
+ * has its group appended, so that `Service.serving.knative.dev` is never taken for a `Service`.
+ */
 import type * as api from '@flotilla/api';
+import type { ManagedCluster, StackService, VerticalPodAutoscaler } from './addon-kinds.ts';
 
 interface Objects {
+  ConfigMap: api.ConfigMap;
+  ControllerRevision: api.ControllerRevision;
   CronJob: api.CronJob;
+  CustomResourceDefinition: api.CustomResourceDefinition;
   DaemonSet: api.DaemonSet;
   Deployment: api.Deployment;
+  EndpointSlice: api.EndpointSlice;
   Event: api.Event;
+  HorizontalPodAutoscaler: api.autoscalingV2.HorizontalPodAutoscaler;
+  Ingress: api.Ingress;
   Job: api.Job;
+  ManagedCluster: ManagedCluster;
   Namespace: api.Namespace;
   Node: api.Node;
   PersistentVolumeClaim: api.PersistentVolumeClaim;
   Pod: api.Pod;
   ReplicaSet: api.ReplicaSet;
+  Secret: api.Secret;
   Service: api.Service;
+  StackService: StackService;
   StatefulSet: api.StatefulSet;
+  VerticalPodAutoscaler: VerticalPodAutoscaler;
 }
 
-export type KindName = keyof Objects;
-export type ObjectOf<K extends KindName> = Objects[K];
+const knownKinds = new Map<string, readonly (keyof Objects)[]>([
+  ['apiextensions.k8s.io', ['CustomResourceDefinition']],
+  ['apps', ['ControllerRevision', 'DaemonSet', 'Deployment', 'ReplicaSet', 'StatefulSet']],
+  ['autoscaling', ['HorizontalPodAutoscaler']],
+  ['autoscaling.k8s.io', ['VerticalPodAutoscaler']],
+  ['batch', ['CronJob', 'Job']],
+  ['clusters.clusternet.io', ['ManagedCluster']],
+  ['compose.flotilla.dev', ['StackService']],
+  ['discovery.k8s.io', ['EndpointSlice']],
+  ['networking.k8s.io', ['Ingress']],
+]);
 
-const roots: Readonly<Record<KindName, string>> = {
-  CronJob: '/apis/batch/v1',
-  DaemonSet: '/apis/apps/v1',
-  Deployment: '/apis/apps/v1',
-  Event: '/api/v1',
-  Job: '/apis/batch/v1',
-  Namespace: '/api/v1',
-  Node: '/api/v1',
-  PersistentVolumeClaim: '/api/v1',
-  Pod: '/api/v1',
-  ReplicaSet: '/apis/apps/v1',
-  Service: '/api/v1',
-  StatefulSet: '/apis/apps/v1',
-};
+export type ObjectOf<K extends string> = K extends keyof Objects ? Objects[K] : api.KubeObject;
 
 export interface Reference {
-  readonly kind: KindName;
+  /** As `kindOf` returns it. */
+  readonly kind: string;
+  /** Ignored for a cluster-scoped kind. */
   readonly namespace?: string | undefined;
   /** Absent: the whole collection. */
   readonly name?: string | undefined;
 }
 
-export const isKindName = (kind: string | undefined): kind is KindName => Object.hasOwn(roots, kind ?? '');
-
-export function isKind<K extends KindName>(object: api.KubeObject, kind: K): object is ObjectOf<K> {
-  return object.kind === kind;
+export function kindOf({
+  apiVersion = '',
+  kind = '',
+}: Partial<Record<'apiVersion' | 'kind', string | undefined>>): string {
+  const group = apiVersion.split('/').at(-2);
+  return !group || knownKinds.get(group)?.some((known) => known === kind) ? kind : `${kind}.${group}`;
 }
 
-/** @param object one of the kinds above. */
-export function referenceTo({ kind, metadata }: api.KubeObject): Reference {
-  return { kind: kind as KindName, namespace: metadata.namespace, name: metadata.name };
+export function isKind<K extends keyof Objects>(object: api.KubeObject, ...kinds: readonly K[]): object is Objects[K] {
+  return kinds.some((kind) => kind === object.kind && kind === kindOf(object));
 }
 
-export function pathOf({ kind, namespace, name }: Reference): string {
-  const segments = [...(namespace ? ['namespaces', namespace] : []), `${kind.toLowerCase()}s`, ...(name ? [name] : [])];
-  return [roots[kind], ...segments.map(encodeURIComponent)].join('/');
+export function referenceTo(object: api.KubeObject): Reference {
+  return { kind: kindOf(object), namespace: object.metadata.namespace, name: object.metadata.name };
 }
+
+export const keyOf = ({ metadata }: Pick<api.KubeObject, 'metadata'>): string =>
+  `${metadata.namespace ?? ''}/${metadata.name}`;

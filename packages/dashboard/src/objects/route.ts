@@ -1,9 +1,9 @@
 /**
  * The current route. It is kept in the URL fragment, so links and the back button work: `#/pods?namespace=shop` is a
- * page, `#/Pod/shop/web-1/logs` a tab of an object.
+ * page, `#/Secret` the list of a kind, `#/Pod/shop/web-1/logs` a tab of an object.
  */
 import { useEffect, useState } from 'preact/hooks';
-import { type Reference, isKindName } from './kinds.ts';
+import type { Reference } from './kinds.ts';
 
 export type Place = { readonly page: string } | { readonly object: Reference; readonly tab: string };
 
@@ -13,11 +13,13 @@ export interface Route {
   readonly namespace: string | undefined;
 }
 
+/** Unlike `decodeURIComponent`, it accepts a mistyped address. */
+const decoded = (segment: string): string => new URLSearchParams(`s=${segment}`).get('s') ?? '';
+
 function currentRoute(): Route {
   const [path = '', query] = location.hash.split('?');
-  const [, first, namespace, name, tab = 'summary'] = path.split('/');
-  const place =
-    isKindName(first) && name ? { object: { kind: first, namespace, name }, tab } : { page: first || 'overview' };
+  const [, first, namespace, name, tab = 'summary'] = path.split('/').map(decoded);
+  const place = first && name ? { object: { kind: first, namespace, name }, tab } : { page: first || 'overview' };
   return { place, namespace: new URLSearchParams(query).get('namespace') || undefined };
 }
 

@@ -1,7 +1,7 @@
 /** Events, the newest first. */
 import type { Event } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { isKindName } from '../objects/kinds.ts';
+import { kindOf } from '../objects/kinds.ts';
 import { type Column, List } from '../parts/list.tsx';
 import { Age, Link, State } from '../parts/marks.tsx';
 import { type Scope, useObjects } from '../server/use-objects.ts';
@@ -16,10 +16,10 @@ const columns: readonly Column<Event>[] = [
   {
     title: 'Object',
     cell({ involvedObject }) {
-      const { kind, namespace, name } = involvedObject ?? {};
+      const { apiVersion, kind, namespace, name } = involvedObject ?? {};
       return (
         <>
-          {isKindName(kind) ? <Link to={{ kind, namespace, name }} /> : name}
+          <Link to={{ kind: kindOf({ apiVersion, kind }), namespace, name }} />
           <small>{kind}</small>
         </>
       );
@@ -41,6 +41,7 @@ const textOf = ({ involvedObject, type, reason, message }: Event): string =>
 /** Times of events have whole seconds; the revision of the store has the order. */
 const revisionOf = ({ metadata }: Event): number => Number(metadata.resourceVersion);
 
+/** With `fields` it shows the events of one object, and does not repeat its name. */
 export function EventsPage(scope: Scope): VNode {
   const reading = useObjects('Event', scope);
   const events = reading.value?.toSorted((one, other) => revisionOf(other) - revisionOf(one)) ?? [];
@@ -48,7 +49,7 @@ export function EventsPage(scope: Scope): VNode {
     <List
       title="Events"
       objects={events}
-      columns={columns}
+      columns={scope.fields ? columns.slice(1) : columns}
       readings={[reading]}
       textOf={textOf}
       empty="No recent events."

@@ -1,23 +1,47 @@
-/** The first page: what is wrong, then the store and the nodes. */
+/** The first page: the cluster in four figures, what is wrong, usage, the nodes and the store. */
+import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
+import { endpointsOf } from '../objects/endpoints.ts';
 import { healthOf } from '../objects/health.ts';
-import { controllerOf } from '../objects/holdings.ts';
+import { controllerOf, topLevel } from '../objects/holdings.ts';
+import { linkTo } from '../objects/route.ts';
 import { List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';
 import { Members } from '../parts/members.tsx';
 import { Nodes } from '../parts/nodes.tsx';
+import { Usage } from '../parts/usage.tsx';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import { useWorkloads } from '../server/use-workloads.ts';
 
+const isWell = (object: KubeObject): boolean => ['good', 'done'].includes(healthOf(object).tone);
+
 export function OverviewPage({ namespace }: Scope): VNode {
   const { workloads, pods, readings } = useWorkloads(namespace);
-  const nodes = useObjects('Node');
-  const namespaces = useObjects('Namespace');
+  const nodes = useObjects('Node').value;
+  const namespaces = useObjects('Namespace').value;
   const claims = useObjects('PersistentVolumeClaim', { namespace });
+  const services = useObjects('Service', { namespace }).value;
+  const slices = useObjects('EndpointSlice', { namespace }).value;
+  const serving =
+    slices &&
+    services?.map((one) => one.spec.type === 'ExternalName' || endpointsOf(one, slices).some(({ isReady }) => isReady));
+  const isRead = readings.every(({ value }) => value);
   // A Deployment repeats the trouble of its ReplicaSets.
   const own = workloads.filter((workload) => workload.kind !== 'ReplicaSet' || !controllerOf(workload));
-  const all = [...(nodes.value ?? []), ...(namespaces.value ?? []), ...own, ...(claims.value ?? []), ...pods];
+  const all = [nodes, namespaces, own, services, claims.value, pods].flatMap(
+    (objects): readonly KubeObject[] => objects ?? [],
+  );
   return (
     <>
+      <div class="tiles">
+        <Tile title="Nodes ready" page="machines" checks={nodes?.map(isWell)} />
+        <Tile
+          title="Workloads healthy"
+          page="workloads"
+          checks={isRead ? topLevel(workloads).map(isWell) : undefined}
+        />
+        <Tile title="Pods healthy" page="pods" checks={isRead ? pods.map(isWell) : undefined} />
+        <Tile title="Services ready" page="Service" checks={serving} />
+      </div>
       <List
         title="Needs attention"
         objects={all.filter((object) => healthOf(object).why)}
@@ -26,8 +50,28 @@ export function OverviewPage({ namespace }: Scope): VNode {
         rowsPerPage={5}
         empty="Nothing is pending, failing or blocked."
       />
+      <Usage pods={pods} namespace={namespace} />
       <Members />
-      <Nodes nodes={nodes} pods={pods} />
+      <Nodes />
     </>
+  );
+}
+
+function Tile({
+  title,
+  page,
+  checks,
+}: {
+  readonly title: string;
+  readonly page: string;
+  readonly checks: readonly boolean[] | undefined;
+}): VNode {
+  const passed = checks?.filter(Boolean).length;
+  const tone = passed === checks?.length ? 'good' : 'waiting';
+  return (
+    <a href={linkTo({ page })} class={checks?.length ? tone : 'done'}>
+      <small>{title}</small>
+      <b>{passed ?? '–'}</b> {checks && `of ${checks.length}`}
+    </a>
   );
 }

@@ -3,6 +3,7 @@ import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { type Column, List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';
 import { Link } from '../parts/marks.tsx';
+import { useUsageColumns } from '../parts/usage.tsx';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import type { Workloads } from '../server/use-workloads.ts';
 
@@ -17,17 +18,30 @@ const columns: readonly Column<Pod>[] = [
   {
     title: 'Node',
     isDetail: true,
-    cell: ({ spec }) => spec.nodeName && <Link to={{ kind: 'Node', name: spec.nodeName }} />,
+    cell: ({ spec, status }) =>
+      spec.nodeName && (
+        <>
+          <Link to={{ kind: 'Node', name: spec.nodeName }} />
+          <small>{status?.podIP}</small>
+        </>
+      ),
   },
-  { title: 'Address', isDetail: true, cell: ({ status }) => status?.podIP },
-  ageColumn,
 ];
 
-export function PodList({ pods, readings }: Pick<Workloads, 'pods' | 'readings'>): VNode {
-  return <List title="Pods" objects={pods} columns={columns} readings={readings} empty="No pods found." />;
+export function PodList({ pods, readings, namespace }: Pick<Workloads, 'pods' | 'readings'> & Scope): VNode {
+  const usage = useUsageColumns(namespace, (pod: Pod) => [pod]);
+  return (
+    <List
+      title="Pods"
+      objects={pods}
+      columns={[...columns, ...usage, ageColumn]}
+      readings={readings}
+      empty="No pods found."
+    />
+  );
 }
 
 export function PodsPage(scope: Scope): VNode {
   const reading = useObjects('Pod', scope);
-  return <PodList pods={reading.value ?? []} readings={[reading]} />;
+  return <PodList pods={reading.value ?? []} readings={[reading]} namespace={scope.namespace} />;
 }

@@ -3,21 +3,35 @@ import type { KubeObject } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { healthOf } from '../objects/health.ts';
+import { keyOf, referenceTo } from '../objects/kinds.ts';
 import type { Reading } from '../server/use-repeated.ts';
-import { Age, Name, Problems, State } from './marks.tsx';
+import { Age, Link, Name, Problems, State } from './marks.tsx';
 
 export interface Column<T> {
   readonly title: string;
   /** Whether narrow screens leave the column out. */
   readonly isDetail?: boolean;
+  /** Lets the user sort a list by this column. */
+  readonly sortKey?: ((object: T) => string | number) | undefined;
   cell(object: T): ComponentChildren;
 }
 
-export const nameColumn: Column<KubeObject> = { title: 'Name', cell: (object) => <Name of={object} /> };
-export const stateColumn: Column<KubeObject> = { title: 'State', cell: (object) => <State {...healthOf(object)} /> };
+export const nameColumn: Column<KubeObject> = {
+  title: 'Name',
+  sortKey: ({ metadata }) => metadata.name,
+  cell: (object) => <Name of={object} />,
+};
+/** The name alone, where kind and namespace go without saying. */
+export const linkColumn: Column<KubeObject> = { ...nameColumn, cell: (object) => <Link to={referenceTo(object)} /> };
+export const stateColumn: Column<KubeObject> = {
+  title: 'State',
+  sortKey: (object) => healthOf(object).word,
+  cell: (object) => <State {...healthOf(object)} />,
+};
 export const ageColumn: Column<KubeObject> = {
   title: 'Age',
   isDetail: true,
+  sortKey: ({ metadata }) => -Date.parse(metadata.creationTimestamp ?? ''),
   cell: ({ metadata }) => <Age since={metadata.creationTimestamp} />,
 };
 
@@ -33,6 +47,26 @@ interface Props<T> {
   readonly textOf?: (object: T) => string;
   /** Default: 50. */
   readonly rowsPerPage?: number;
+  /** Further controls, beside the filter. */
+  readonly children?: ComponentChildren;
+}
+
+interface Order {
+  /** The title of a column. */
+  readonly title: string;
+  readonly direction: 'ascending' | 'descending';
+}
+
+const collator = new Intl.Collator('en', { numeric: true });
+
+function sorted<T>(rows: readonly T[], columns: readonly Column<T>[], order: Order | undefined): readonly T[] {
+  const sortKey = columns.find(({ title }) => title === order?.title)?.sortKey;
+  if (!sortKey) return rows;
+  const keyed = rows.map((row) => ({ row, key: sortKey(row) }));
+  keyed.sort((one, other) =>
+    typeof one.key === 'number' ? one.key - Number(other.key) : collator.compare(one.key, String(other.key)),
+  );
+  return (order?.direction === 'descending' ? keyed.reverse() : keyed).map(({ row }) => row);
 }
 
 function usualText(object: KubeObject): string {
@@ -42,6 +76,7 @@ function usualText(object: KubeObject): string {
 export function List<T extends KubeObject>(props: Props<T>): VNode {
   const { title, objects, columns, readings, empty, textOf = usualText, rowsPerPage = 50 } = props;
   const [view, setView] = useState({ filter: '', page: 0 });
+  const [order, setOrder] = useState<Order>();
   const words = view.filter.toLowerCase().split(' ').filter(Boolean);
   const found = objects.filter((object) => words.every((word) => textOf(object).toLowerCase().includes(word)));
   const pages = Math.ceil(found.length / rowsPerPage);
@@ -53,7 +88,9 @@ export function List<T extends KubeObject>(props: Props<T>): VNode {
         <h2>
           {title} <span class="count">{isWhole || found.length > 0 ? found.length : '…'}</span>
         </h2>
+        {props.children}
         <input
+          hidden={objects.length < 2 && view.filter === ''}
           type="search"
           aria-label={`Filter ${title}`}
           placeholder="Filter"
@@ -64,8 +101,10 @@ export function List<T extends KubeObject>(props: Props<T>): VNode {
       {found.length > 0 && (
         <Table
           columns={columns}
-          rows={found.slice(page * rowsPerPage, (page + 1) * rowsPerPage)}
-          keyOf={({ metadata }) => metadata.uid}
+          rows={sorted(found, columns, order).slice(page * rowsPerPage, (page + 1) * rowsPerPage)}
+          keyOf={(object) => object.metadata.uid ?? keyOf(object)}
+          order={order}
+          onOrder={setOrder}
         />
       )}
       {found.length === 0 && isWhole && (
@@ -91,29 +130,39 @@ export function List<T extends KubeObject>(props: Props<T>): VNode {
 interface TableProps<T> {
   readonly columns: readonly Column<T>[];
   readonly rows: readonly T[];
+  readonly order?: Order | undefined;
   keyOf(row: T): string | undefined;
+  onOrder?(order: Order): void;
 }
 
-export function Table<T>({ columns, rows, keyOf }: TableProps<T>): VNode {
+export function Table<T>({ columns, rows, order, keyOf, onOrder }: TableProps<T>): VNode {
   const classOf = ({ isDetail }: Column<T>): string | undefined => (isDetail ? 'detail' : undefined);
+  const heading = (column: Column<T>): VNode => {
+    const { title, sortKey } = column;
+    const now = order?.title === title ? order.direction : undefined;
+    const direction = now === 'ascending' ? 'descending' : 'ascending';
+    return (
+      <th class={classOf(column)} aria-sort={now}>
+        {sortKey && onOrder ? <button onClick={() => onOrder({ title, direction })}>{title}</button> : title}
+      </th>
+    );
+  };
   return (
-    <table>
-      <thead>
-        <tr>
-          {columns.map((column) => (
-            <th class={classOf(column)}>{column.title}</th>
+    <div class="table">
+      <table>
+        <thead>
+          <tr>{columns.map(heading)}</tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr key={keyOf(row)}>
+              {columns.map((column) => (
+                <td class={classOf(column)}>{column.cell(row)}</td>
+              ))}
+            </tr>
           ))}
-        </tr>
-      </thead>
-      <tbody>
-        {rows.map((row) => (
-          <tr key={keyOf(row)}>
-            {columns.map((column) => (
-              <td class={classOf(column)}>{column.cell(row)}</td>
-            ))}
-          </tr>
-        ))}
-      </tbody>
-    </table>
+        </tbody>
+      </table>
+    </div>
   );
 }

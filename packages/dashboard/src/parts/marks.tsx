@@ -1,7 +1,8 @@
 /** The small marks that all pages use: a link to an object, a state, an age, a row of pods, what could not be read. */
 import type { KubeObject, Pod } from '@flotilla/api';
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { type ResourceName, amountText } from '../objects/amounts.ts';
 import { type Health, healthOf } from '../objects/health.ts';
 import { type Reference, referenceTo } from '../objects/kinds.ts';
 import { linkTo } from '../objects/route.ts';
@@ -27,7 +28,7 @@ export function Name({ of }: { readonly of: KubeObject }): VNode {
 export function State({ tone, word, why }: Health): VNode {
   return (
     <>
-      <span class={`state ${tone}`}>{word}</span>
+      {word && <span class={`state ${tone}`}>{word}</span>}
       {why && <small>{why}</small>}
     </>
   );
@@ -74,10 +75,45 @@ export function Problems({ readings }: { readonly readings: readonly Reading<unk
   return (
     <>
       {[...problems].map((problem) => (
-        <p key={problem} role="alert" class="notice waiting">
+        <Notice key={problem} tone="waiting">
           {problem}
-        </p>
+        </Notice>
       ))}
     </>
+  );
+}
+
+export function Notice({ tone, children }: Pick<Health, 'tone'> & { readonly children: ComponentChildren }): VNode {
+  return (
+    <p role="alert" class={`notice ${tone}`}>
+      {children}
+    </p>
+  );
+}
+
+/** An amount as a share of another. Without a whole, only the amount. */
+export function Meter({
+  part,
+  whole,
+  resource,
+}: {
+  readonly part: number;
+  readonly whole: number;
+  readonly resource: ResourceName;
+}): VNode {
+  if (whole === 0) return <>{amountText(part, resource)}</>;
+  return (
+    <label class={part > whole ? 'meter waiting' : 'meter'}>
+      {amountText(part, resource)} <span class="quiet">/ {amountText(whole, resource)}</span>
+      <progress value={part / whole} />
+    </label>
+  );
+}
+
+export function Switch({ label, onChange }: { readonly label: string; onChange(isOn: boolean): void }): VNode {
+  return (
+    <label>
+      <input type="checkbox" onChange={(event) => onChange(event.currentTarget.checked)} /> {label}
+    </label>
   );
 }

@@ -4,11 +4,32 @@ import type { VNode } from 'preact';
 import type { Health } from '../objects/health.ts';
 import { getJson } from '../server/request.ts';
 import { type Reader, useRepeated } from '../server/use-repeated.ts';
+import { Chart } from './chart.tsx';
 import { type Column, Table } from './list.tsx';
 import { Problems, State } from './marks.tsx';
-import { WriteRate } from './write-rate.tsx';
 
-const readMembers: Reader<StoreMembers> = async (path, show, signal) => show(await getJson(path, signal));
+interface Store extends StoreMembers {
+  /** Writes per second, oldest first. */
+  readonly rates: readonly { readonly atMs: number; readonly value: number | undefined }[];
+}
+
+const historyMs = 120_000;
+
+const storeReader: Reader<Store> = {
+  pauseMs: 1_000,
+  async read(path, { show, signal, previous }) {
+    const store = await getJson<StoreMembers>(path, signal);
+    const atMs = Date.now();
+    const rates = previous?.rates.filter((rate) => rate.atMs > atMs - historyMs) ?? [];
+    const last = rates.at(-1);
+    // The revision is 0 while no member answers.
+    const value =
+      last && previous?.revision
+        ? (1_000 * Math.max(0, store.revision - previous.revision)) / (atMs - last.atMs)
+        : undefined;
+    show({ ...store, rates: [...rates, { atMs, value }] });
+  },
+};
 
 const tones: Readonly<Record<StoreMember['role'], Health['tone']>> = {
   leader: 'good',
@@ -34,7 +55,7 @@ const columns: readonly Column<StoreMember>[] = [
 ];
 
 export function Members(): VNode {
-  const reading = useRepeated('/flotilla/members', readMembers);
+  const reading = useRepeated('/flotilla/members', storeReader);
   return (
     <section aria-label="Store">
       <h2>Store</h2>
@@ -42,7 +63,10 @@ export function Members(): VNode {
       {reading.value && (
         <div class="halves">
           <Table columns={columns} rows={reading.value.members} keyOf={({ endpoint }) => endpoint} />
-          <WriteRate store={reading.value} />
+          <Chart points={reading.value.rates} minTop={5} format={String}>
+            <span class="used">Writes per second</span>
+            <span>revision {reading.value.revision.toLocaleString('en')}</span>
+          </Chart>
         </div>
       )}
     </section>

@@ -1,45 +1,38 @@
-/** The nodes, each with its pods and the share of its room that they request. */
-import type { Node, Pod } from '@flotilla/api';
+/** The nodes, each with its pods and the share of its allocatable resources that they request. */
+import type { Node } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { amountOf, podsByNode, requested } from '../objects/holdings.ts';
-import type { Reading } from '../server/use-repeated.ts';
-import { type Column, List, nameColumn, stateColumn } from './list.tsx';
-import { Squares } from './marks.tsx';
+import { amountOf, requested, resourceNames, resourceTitles } from '../objects/amounts.ts';
+import { podsByNode } from '../objects/holdings.ts';
+import { useObjects } from '../server/use-objects.ts';
+import { type Column, List, linkColumn, stateColumn } from './list.tsx';
+import { Meter, Squares } from './marks.tsx';
 
-export function Nodes({
-  nodes,
-  pods,
-}: {
-  readonly nodes: Reading<readonly Node[]>;
-  readonly pods: readonly Pod[];
-}): VNode {
-  const held = podsByNode(pods);
-  const share = (title: string, resource: 'cpu' | 'memory'): Column<Node> => ({
-    title,
+export function Nodes(): VNode {
+  const [nodes, pods] = [useObjects('Node'), useObjects('Pod')];
+  const held = podsByNode(pods.value ?? []);
+  const shares = resourceNames.map((resource): Column<Node> => ({
+    title: `${resourceTitles[resource]} requested`,
     isDetail: true,
-    cell({ metadata, status }) {
-      const capacity = amountOf(status?.allocatable?.[resource]);
-      const taken = capacity === 0 ? 0 : requested(held.get(metadata.name) ?? [], resource) / capacity;
-      return (
-        <label>
-          <progress value={taken} /> {Math.round(100 * taken)} %
-        </label>
-      );
-    },
-  });
-  const columns: readonly Column<Node>[] = [
-    nameColumn,
-    stateColumn,
-    share('CPU requested', 'cpu'),
-    share('Memory requested', 'memory'),
-    { title: 'Pods', cell: ({ metadata }) => <Squares pods={held.get(metadata.name)} /> },
-  ];
+    cell: ({ metadata, status }) =>
+      pods.value && (
+        <Meter
+          part={requested(held.get(metadata.name) ?? [], resource)}
+          whole={amountOf(status?.allocatable?.[resource])}
+          resource={resource}
+        />
+      ),
+  }));
   return (
-    <List
+    <List<Node>
       title="Nodes"
       objects={nodes.value ?? []}
-      columns={columns}
-      readings={[nodes]}
+      columns={[
+        linkColumn,
+        stateColumn,
+        ...shares,
+        { title: 'Pods', cell: ({ metadata }) => <Squares pods={held.get(metadata.name)} /> },
+      ]}
+      readings={[nodes, pods]}
       rowsPerPage={20}
       empty="No node has joined."
     />

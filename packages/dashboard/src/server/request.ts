@@ -12,7 +12,7 @@ export class Rejection extends Error {
 }
 
 /** The page lies at `dashboard/` below the server's root, and a proxy may put a prefix before both. */
-const urlOf = (path: string): URL => new URL(`..${path}`, location.href);
+export const urlOf = (path: string): URL => new URL(`..${path}`, location.href);
 
 /** @throws Rejection; TypeError where the server can't be reached. */
 export async function request(path: string, options: RequestInit = {}): Promise<Response> {
@@ -23,8 +23,8 @@ export async function request(path: string, options: RequestInit = {}): Promise<
   throw new Rejection(response.status, message);
 }
 
-export async function getJson<T>(path: string, signal: AbortSignal): Promise<T> {
-  return (await (await request(path, { signal })).json()) as T;
+export async function getJson<T>(path: string, signal: AbortSignal, accept = 'application/json'): Promise<T> {
+  return (await (await request(path, { signal, headers: { accept } })).json()) as T;
 }
 
 export function openSocket(path: string, protocols: string[] = []): WebSocket {

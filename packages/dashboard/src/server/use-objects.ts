@@ -1,48 +1,76 @@
 /** Lists of objects that follow the cluster. Watches go over websockets, because a browser keeps only six HTTP requests to a server open. */
-import type { KubeList, KubeObject } from '@flotilla/api';
-import { type KindName, type ObjectOf, pathOf } from '../objects/kinds.ts';
+import type { KubeList, KubeObject, Table } from '@flotilla/api';
+import { type ObjectOf, type Reference, keyOf } from '../objects/kinds.ts';
+import { pathOf, resourceOf } from './discovery.ts';
 import { getJson, openSocket } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
 export interface Scope {
   /** Default: all namespaces. */
   readonly namespace?: string | undefined;
-  readonly fieldSelector?: string;
+  /** A field selector: the value that each field must have. */
+  readonly fields?: Readonly<Record<string, string>>;
 }
 
 /** Changes within this time are drawn together. */
 const gatherMs = 200;
 
-/** The objects of a kind, sorted by namespace and name. */
-export function useObjects<K extends KindName>(kind: K, scope: Scope = {}): Reading<readonly ObjectOf<K>[]> {
-  const query = new URLSearchParams({ fieldSelector: scope.fieldSelector ?? '' });
-  const path = `${pathOf({ kind, namespace: scope.namespace })}?${query.toString()}`;
-  return useRepeated(path, listAndWatch) as Reading<readonly ObjectOf<K>[]>;
+/** The objects of a kind, sorted by namespace and name. A kind that is not served has none. */
+export function useObjects<K extends string>(
+  kind: K,
+  { namespace, fields = {} }: Scope = {},
+): Reading<readonly ObjectOf<K>[]> {
+  const selector = Object.entries(fields).map(([field, value]) => `${field}=${value.replaceAll(/[\\,=]/g, '\\$&')}`);
+  const resource = resourceOf(kind);
+  const path = resource && `${pathOf({ kind, namespace })}?fieldSelector=${encodeURIComponent(selector.join(','))}`;
+  const reading = useRepeated(path, resource?.verbs.includes('watch') ? watcher : poller);
+  return resource ? (reading as Reading<readonly ObjectOf<K>[]>) : { value: [], problem: undefined };
 }
 
-const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace ?? ''}/${metadata.name}`;
+/** The table that `kubectl get` prints for a collection or an object. It is polled, because its ages change without an event. */
+export function useTable(reference: Reference): Reading<Table> {
+  return useRepeated(resourceOf(reference.kind) && `${pathOf(reference)}?includeObject=Metadata`, tablePoller);
+}
 
-/** Ends when the watch does. */
-const listAndWatch: Reader<readonly KubeObject[]> = async (path, show, signal) => {
-  const list = await getJson<KubeList<KubeObject>>(path, signal);
-  const objects = new Map(list.items.map((object) => [keyOf(object), object]));
-  let timer: number | undefined;
-  const showAll = (): void => {
-    timer = undefined;
-    show([...objects].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, object]) => object));
-  };
-  showAll();
+const tablePoller: Reader<Table> = {
+  pauseMs: 2_000,
+  read: async (path, { show, signal }) =>
+    show(await getJson(path, signal, 'application/json;as=Table;g=meta.k8s.io;v=v1')),
+};
 
-  const socket = openSocket(`${path}&watch=true&resourceVersion=${list.metadata?.resourceVersion ?? ''}`);
-  const close = (): void => socket.close();
-  socket.addEventListener('message', ({ data }: MessageEvent<string>) => {
-    const { type, object } = JSON.parse(data) as { type: string; object: KubeObject };
-    if (type === 'ERROR') return close();
-    if (type === 'DELETED') objects.delete(keyOf(object));
-    else objects.set(keyOf(object), object);
-    timer ??= window.setTimeout(showAll, gatherMs);
-  });
-  signal.addEventListener('abort', close);
-  await new Promise((resolve) => socket.addEventListener('close', resolve));
-  signal.removeEventListener('abort', close);
+/** The items of an aggregated server's list may lack their kind. */
+function itemsOf({ apiVersion, kind, items }: KubeList<KubeObject>): readonly KubeObject[] {
+  return items.map((item) => (item.kind ? item : { ...item, apiVersion, kind: kind.replace(/List$/, '') }));
+}
+
+const poller: Reader<readonly KubeObject[]> = {
+  pauseMs: 5_000,
+  read: async (path, { show, signal }) => show(itemsOf(await getJson(path, signal))),
+};
+
+const watcher: Reader<readonly KubeObject[]> = {
+  pauseMs: 1_000,
+  async read(path, { show, signal }) {
+    const list = await getJson<KubeList<KubeObject>>(path, signal);
+    const objects = new Map(itemsOf(list).map((object) => [keyOf(object), object]));
+    let timer: number | undefined;
+    const showAll = (): void => {
+      timer = undefined;
+      show([...objects].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, object]) => object));
+    };
+    showAll();
+
+    const socket = openSocket(`${path}&watch=true&resourceVersion=${list.metadata?.resourceVersion ?? ''}`);
+    const close = (): void => socket.close();
+    socket.addEventListener('message', ({ data }: MessageEvent<string>) => {
+      const { type, object } = JSON.parse(data) as { type: string; object: KubeObject };
+      if (type === 'ERROR') return close();
+      if (type === 'DELETED') objects.delete(keyOf(object));
+      else objects.set(keyOf(object), object);
+      timer ??= window.setTimeout(showAll, gatherMs);
+    });
+    signal.addEventListener('abort', close);
+    await new Promise((resolve) => socket.addEventListener('close', resolve));
+    signal.removeEventListener('abort', close);
+  },
 };

@@ -1,11 +1,12 @@
 /** All workloads and pods of a namespace, which several pages show together. */
 import type { KubeObject, Pod } from '@flotilla/api';
+import { isKind } from '../objects/kinds.ts';
 import { useObjects } from './use-objects.ts';
 import type { Reading } from './use-repeated.ts';
 
 const workloadKinds = ['Deployment', 'StatefulSet', 'DaemonSet', 'CronJob', 'Job', 'ReplicaSet'] as const;
 
-export const isWorkload = ({ kind }: KubeObject): boolean => workloadKinds.some((one) => one === kind);
+export const isWorkload = (object: KubeObject): boolean => isKind(object, ...workloadKinds);
 
 export interface Workloads {
   readonly workloads: readonly KubeObject[];

@@ -1,22 +1,34 @@
-/** The page of one object, with its tabs. */
+/** The page of one object, with its tabs. Secret values are hidden here, so no tab gets them until the user asks. */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
 import { healthOf } from '../../objects/health.ts';
 import { type Reference, isKind } from '../../objects/kinds.ts';
-import { Problems, State } from '../../parts/marks.tsx';
 import { linkTo } from '../../objects/route.ts';
+import { holdsSecret, withSecretsHidden } from '../../objects/secrets.ts';
+import { lazy } from '../../parts/lazy.tsx';
+import { Problems, State } from '../../parts/marks.tsx';
+import { resourceOf } from '../../server/discovery.ts';
 import { useObjects } from '../../server/use-objects.ts';
+import { Actions } from './actions.tsx';
 import { Logs } from './logs.tsx';
 import { Summary } from './summary.tsx';
 import { Terminal } from './terminal.tsx';
-import { Yaml } from './yaml.tsx';
 
-function tabsOf(
-  object: KubeObject,
-): readonly { readonly name: string; readonly title: string; readonly content: VNode }[] {
+const Yaml = lazy(async () => (await import('./yaml.tsx')).Yaml);
+
+interface Tab {
+  readonly name: string;
+  readonly title: string;
+  readonly content: VNode;
+}
+
+function tabsOf(stored: KubeObject, { isRevealed }: { readonly isRevealed: boolean }): readonly Tab[] {
+  const isHidden = !isRevealed && holdsSecret(stored);
+  const object = isHidden ? withSecretsHidden(stored) : stored;
   const ofAll = [
     { name: 'summary', title: 'Summary', content: <Summary object={object} /> },
-    { name: 'yaml', title: 'YAML', content: <Yaml object={object} /> },
+    { name: 'yaml', title: 'YAML', content: <Yaml key={String(isHidden)} object={object} isHidden={isHidden} /> },
   ];
   if (!isKind(object, 'Pod')) return ofAll;
   return [
@@ -27,30 +39,45 @@ function tabsOf(
 }
 
 export function ObjectPage({ reference, tab }: { readonly reference: Reference; readonly tab: string }): VNode {
-  const { kind, namespace } = reference;
-  const reading = useObjects(kind, { namespace, fieldSelector: `metadata.name=${reference.name}` });
-  const object = reading.value?.[0];
-  const tabs = object ? tabsOf(object) : [];
+  const { kind, namespace, name = '' } = reference;
+  const [isRevealed, setIsRevealed] = useState(false);
+  const reading = useObjects(kind, { namespace, fields: { 'metadata.name': name } });
+  const object = reading.value?.find(({ metadata }) => metadata.name === name);
+  const tabs = object ? tabsOf(object, { isRevealed }) : [];
+  const resource = resourceOf(kind);
   return (
     <>
-      <div>
-        <small>
-          {kind}
-          {namespace && ` in ${namespace}`}
-        </small>
-        <h1>{reference.name}</h1>
-        {object && <State {...healthOf(object)} />}
-        {reading.value?.length === 0 && <p class="quiet">There is no such {kind}. It may have been deleted.</p>}
-        <Problems readings={[reading]} />
+      <div class="bar heading">
+        <div>
+          <small>
+            <a href={linkTo({ page: kind })}>{resource?.title ?? kind}</a>
+            {resource?.isNamespaced && ` in ${namespace}`}
+          </small>
+          <h1>{name}</h1> {object && <State {...healthOf(object)} />}
+        </div>
+        {object && (
+          <div class="buttons">
+            {holdsSecret(object) && (
+              <button onClick={() => setIsRevealed(!isRevealed)}>{isRevealed ? 'Hide values' : 'Reveal values'}</button>
+            )}
+            <Actions key={object.metadata.uid} object={object} />
+          </div>
+        )}
       </div>
-      <nav aria-label="Tabs">
-        {tabs.map(({ name, title }) => (
-          <a key={name} href={linkTo({ object: reference, tab: name })} aria-current={name === tab && 'page'}>
-            {title}
+      {reading.value && !object && <p class="quiet">There is no such {kind}. It may have been deleted.</p>}
+      <Problems readings={[reading]} />
+      <nav aria-label="Tabs" class="tabs">
+        {tabs.map((one) => (
+          <a
+            key={one.name}
+            href={linkTo({ object: reference, tab: one.name })}
+            aria-current={one.name === tab && 'page'}
+          >
+            {one.title}
           </a>
         ))}
       </nav>
-      {tabs.find(({ name }) => name === tab)?.content}
+      {tabs.find((one) => one.name === tab)?.content}
     </>
   );
 }

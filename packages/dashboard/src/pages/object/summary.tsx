@@ -1,14 +1,21 @@
-/** An object's summary, conditions, pods and events. */
+/** An object's first tab: the answers that its kind has, then what every object has. */
 import type { KubeObject } from '@flotilla/api';
-import type { ComponentChildren, VNode } from 'preact';
+import type { VNode } from 'preact';
+import { labelTexts } from '../../objects/endpoints.ts';
 import { type Condition, conditionsOf } from '../../objects/health.ts';
-import { podsByWorkload } from '../../objects/holdings.ts';
-import { isKind, isKindName } from '../../objects/kinds.ts';
-import { EventsPage } from '../events.tsx';
-import { PodList, PodsPage } from '../pods.tsx';
+import { isKind, kindOf, referenceTo } from '../../objects/kinds.ts';
+import { Card, Facts, chips } from '../../parts/card.tsx';
 import { type Column, Table } from '../../parts/list.tsx';
-import { Age, Link } from '../../parts/marks.tsx';
-import { isWorkload, useWorkloads } from '../../server/use-workloads.ts';
+import { Age, Link, Problems } from '../../parts/marks.tsx';
+import { useTable } from '../../server/use-objects.ts';
+import { isWorkload } from '../../server/use-workloads.ts';
+import { RecommendationsPage } from '../addons.tsx';
+import { EventsPage } from '../events.tsx';
+import { KindPage, cellText } from '../kinds.tsx';
+import { WorkloadsPage } from '../workloads.tsx';
+import { ClaimSummary, DataSummary, UsedBy } from './data.tsx';
+import { IngressSummary, ServiceSummary } from './network.tsx';
+import { NodeSummary, PodSummary, WorkloadSummary } from './workload.tsx';
 
 const conditionColumns: readonly Column<Condition>[] = [
   {
@@ -20,76 +27,69 @@ const conditionColumns: readonly Column<Condition>[] = [
       </>
     ),
   },
-  { title: 'Holds', cell: ({ status }) => status },
+  { title: 'Status', cell: ({ status }) => status },
 ];
+
+function answersOf(object: KubeObject): VNode | undefined {
+  const { name, namespace } = object.metadata;
+  if (kindOf(object) === 'ServiceAccount') return <UsedBy object={object} />;
+  if (isWorkload(object) || kindOf(object) === 'StackService') return <WorkloadSummary workload={object} />;
+  if (isKind(object, 'Pod')) return <PodSummary pod={object} />;
+  if (isKind(object, 'Service')) return <ServiceSummary service={object} />;
+  if (isKind(object, 'Ingress')) return <IngressSummary ingress={object} />;
+  if (isKind(object, 'PersistentVolumeClaim')) return <ClaimSummary claim={object} />;
+  if (isKind(object, 'VerticalPodAutoscaler'))
+    return <RecommendationsPage namespace={namespace} fields={{ 'metadata.name': name }} />;
+  if (isKind(object, 'CustomResourceDefinition'))
+    return <KindPage kind={kindOf({ apiVersion: `${object.spec.group}/`, kind: object.spec.names?.kind })} />;
+  if (isKind(object, 'Node')) return <NodeSummary node={object} />;
+  if (isKind(object, 'ConfigMap', 'Secret')) return <DataSummary object={object} />;
+  return isKind(object, 'Namespace') ? <WorkloadsPage namespace={name} /> : undefined;
+}
 
 export function Summary({ object }: { readonly object: KubeObject }): VNode {
   const { name, namespace } = object.metadata;
-  const conditions = conditionsOf(object);
   return (
     <>
-      <section aria-label="Facts" class="halves">
-        <dl>
-          {Object.entries(factsOf(object)).map(
-            ([title, fact]) =>
-              fact && (
-                <>
-                  <dt>{title}</dt>
-                  <dd>{fact}</dd>
-                </>
-              ),
-          )}
-        </dl>
-        {conditions.length > 0 && <Table columns={conditionColumns} rows={conditions} keyOf={({ type }) => type} />}
-      </section>
-      {isKind(object, 'Node') && <PodsPage fieldSelector={`spec.nodeName=${name}`} />}
-      {isWorkload(object) && <PodsOf workload={object} />}
-      <EventsPage
-        namespace={namespace}
-        fieldSelector={`involvedObject.kind=${object.kind},involvedObject.name=${name}`}
-      />
+      {answersOf(object)}
+      <Details object={object} />
+      <EventsPage namespace={namespace} fields={{ 'involvedObject.kind': object.kind, 'involvedObject.name': name }} />
     </>
   );
 }
 
-function factsOf(object: KubeObject): Readonly<Record<string, ComponentChildren>> {
-  const { namespace, labels, ownerReferences, creationTimestamp } = object.metadata;
-  return {
-    Age: <Age since={creationTimestamp} />,
-    Owners: ownerReferences?.map(({ kind, name }) => (
+/** The server's columns, the metadata and the conditions. */
+function Details({ object }: { readonly object: KubeObject }): VNode {
+  const { namespace, labels, annotations = {}, ownerReferences, creationTimestamp } = object.metadata;
+  const table = useTable(referenceTo(object));
+  const columns = table.value?.columnDefinitions?.map(
+    ({ name }, index) => [name, cellText(table.value?.rows[0]?.cells[index])] as const,
+  );
+  const conditions = conditionsOf(object);
+  const facts = {
+    ...Object.fromEntries(columns ?? []),
+    Name: undefined,
+    Age: creationTimestamp && <Age since={creationTimestamp} />,
+    Owners: ownerReferences?.map((owner) => (
       <div>
-        {kind}{' '}
-        {isKindName(kind) ? <Link to={{ kind, name, namespace: kind === 'Node' ? undefined : namespace }} /> : name}
+        {owner.kind} <Link to={{ kind: kindOf(owner), name: owner.name, namespace }} />
       </div>
     )),
-    Labels:
-      labels &&
-      Object.entries(labels).map(([key, value]) => (
-        <div>
-          {key}={value}
-        </div>
-      )),
-    ...(isKind(object, 'Pod') && {
-      Node: object.spec.nodeName && <Link to={{ kind: 'Node', name: object.spec.nodeName }} />,
-      Address: object.status?.podIP,
-      Images: object.spec.containers.map(({ name, image }) => (
-        <div>
-          {name}: {image}
-        </div>
-      )),
-    }),
-    ...(isKind(object, 'Node') && {
-      Runtime: object.status?.nodeInfo?.containerRuntimeVersion,
-      Taints: object.spec?.taints?.map(({ key, effect }) => (
-        <div>
-          {key}:{effect}
-        </div>
-      )),
-    }),
+    Labels: chips(labelTexts(labels)),
+    Annotations: Object.entries(annotations).map(([key, value]) => (
+      <details key={key}>
+        <summary>{key}</summary>
+        <pre>{value}</pre>
+      </details>
+    )),
   };
-}
-
-function PodsOf({ workload: { metadata } }: { readonly workload: KubeObject }): VNode {
-  const { workloads, pods, readings } = useWorkloads(metadata.namespace);
-  return <PodList pods={podsByWorkload(pods, workloads).get(metadata.uid) ?? []} readings={readings} />;
+  return (
+    <Card title="Details">
+      <Problems readings={[table]} />
+      <div class={conditions.length > 0 ? 'halves' : undefined}>
+        <Facts of={facts} />
+        {conditions.length > 0 && <Table columns={conditionColumns} rows={conditions} keyOf={({ type }) => type} />}
+      </div>
+    </Card>
+  );
 }

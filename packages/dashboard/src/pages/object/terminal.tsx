@@ -2,13 +2,13 @@
 import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { pathOf, referenceTo } from '../../objects/kinds.ts';
+import { pathTo } from '../../server/discovery.ts';
 import { useContainerChoice } from './container-choice.tsx';
 
 export function Terminal({ pod }: { readonly pod: Pod }): VNode {
   const { container, choice } = useContainerChoice(pod);
   const place = useRef<HTMLDivElement>(null);
-  const podPath = pathOf(referenceTo(pod));
+  const podPath = pathTo(pod);
   useEffect(() => {
     const element = place.current;
     if (!element) return undefined;

@@ -1,90 +1,134 @@
 /**
- * An object as YAML, to read and to change. The page judges nothing: the server checks each draft by a dry run, with its admission.
- * A draft keeps the resourceVersion at which it began, so it never overwrites a change that the user has not seen.
+ * An object as YAML, to read and to change. The page judges nothing: the server checks each draft by a dry run, and the diff shows
+ * its result, with defaults and admission. A draft keeps the resourceVersion at which it began, so it never overwrites a change that
+ * the user has not seen.
  */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { stringify } from 'yaml';
-import { pathOf, referenceTo } from '../../objects/kinds.ts';
-import { request, sentenceOf } from '../../server/request.ts';
+import { kindOf } from '../../objects/kinds.ts';
+import { Action } from '../../parts/action.tsx';
+import { Diff, Editor, yamlOf } from '../../parts/code.tsx';
+import { resourceOf } from '../../server/discovery.ts';
+import { sentenceOf } from '../../server/request.ts';
+import { replace } from '../../server/writes.ts';
+
+interface Draft {
+  readonly text: string;
+  /** The object when the editing began. */
+  readonly base: KubeObject;
+}
 
 interface Verdict {
   readonly tone: 'good' | 'waiting' | 'bad';
   readonly text: string;
-}
-
-interface Editor {
-  /** Absent: the text follows the object. */
-  readonly draft?: string;
-  readonly verdict?: Verdict;
+  /** The object that the server would store. */
+  readonly result?: KubeObject;
 }
 
 const typingPauseMs = 400;
 
-async function write(
-  path: string,
-  { draft, dryRun }: { readonly draft: string; readonly dryRun: boolean },
-): Promise<Verdict> {
-  const query = `fieldManager=flotilla-dashboard&fieldValidation=Strict${dryRun ? '&dryRun=All' : ''}`;
+/** Keyed by uid. A draft survives a look at another tab or page. */
+const drafts = new Map<string | undefined, Draft>();
+addEventListener('beforeunload', (event) => drafts.size > 0 && event.preventDefault());
+
+/** The part of an object that an update can change. */
+function writablePart(object: KubeObject): unknown {
+  const { managedFields: _fields, resourceVersion: _version, generation: _generation, ...metadata } = object.metadata;
+  return {
+    ...object,
+    metadata,
+    ...(resourceOf(kindOf(object))?.subresources.includes('status') && { status: undefined }),
+  };
+}
+
+/** Moves the draft to the current resourceVersion if only the status has changed, as it does all the time. */
+function rebased({ text, base }: Draft, current: KubeObject): string {
+  if (yamlOf(writablePart(base)) !== yamlOf(writablePart(current))) return text;
+  const lineOf = ({ metadata }: KubeObject): string => `\n  resourceVersion: "${metadata.resourceVersion}"`;
+  return text.replace(lineOf(base), lineOf(current));
+}
+
+async function check(draft: Draft, current: KubeObject): Promise<Verdict> {
   try {
-    const { headers } = await request(`${path}?${query}`, {
-      method: 'PUT',
-      headers: { 'content-type': 'application/yaml' },
-      body: draft,
-    });
-    const text = dryRun ? 'The server would accept this.' : 'Saved.';
-    const warnings = headers.get('warning')?.replaceAll('299 - ', '');
-    return warnings ? { tone: 'waiting', text: `${text} Warnings: ${warnings}` } : { tone: 'good', text };
+    const { result, warnings } = await replace(current, { yaml: rebased(draft, current), dryRun: true });
+    const text = 'The server would accept this.';
+    return warnings
+      ? { tone: 'waiting', text: `${text} Warnings: ${warnings}`, result }
+      : { tone: 'good', text, result };
   } catch (error) {
     return { tone: 'bad', text: sentenceOf(error) };
   }
 }
 
-/** Kubernetes reads YAML 1.1, in which a text such as `yes` needs quotes. */
-function yamlOf({ apiVersion, kind, metadata, ...rest }: KubeObject): string {
-  return stringify(
-    { apiVersion, kind, metadata: { ...metadata, managedFields: undefined }, ...rest },
-    { compat: 'yaml-1.1', lineWidth: 0 },
-  );
+function whyReadOnly({ object, isHidden }: Props): string | undefined {
+  if (isHidden) return 'Reveal the values to edit this.';
+  return resourceOf(kindOf(object))?.verbs.includes('update') ? undefined : 'This kind is read-only.';
 }
 
-export function Yaml({ object }: { readonly object: KubeObject }): VNode {
-  const path = pathOf(referenceTo(object));
-  const [{ draft, verdict }, setEditor] = useState<Editor>({});
+interface Props {
+  readonly object: KubeObject;
+  /** Whether the object has masks in place of its secret values. */
+  readonly isHidden: boolean;
+}
 
-  const submit = async ({ dryRun }: { readonly dryRun: boolean }): Promise<void> => {
-    if (draft === undefined) return;
-    const answer = await write(path, { draft, dryRun });
-    const isSaved = !dryRun && answer.tone !== 'bad';
-    // An answer about a draft that has changed since is dropped.
-    setEditor((now) => (now.draft === draft ? { ...(!isSaved && { draft }), verdict: answer } : now));
+export function Yaml(props: Props): VNode {
+  const { object, isHidden } = props;
+  const { uid, name, resourceVersion } = object.metadata;
+  const [{ verdict }, setState] = useState<{ readonly verdict?: Verdict | undefined }>({});
+  const draft = isHidden ? undefined : drafts.get(uid);
+  const readOnly = whyReadOnly(props);
+
+  const edit = (text: string): void => {
+    drafts.set(uid, { text, base: draft?.base ?? object });
+    setState({});
+  };
+  const finish = (outcome?: Verdict): void => {
+    drafts.delete(uid);
+    setState({ verdict: outcome });
+  };
+  const apply = async (): Promise<void> => {
+    if (draft) await replace(object, { yaml: rebased(draft, object), dryRun: false });
+    finish({ tone: 'good', text: 'Applied.' });
   };
   useEffect(() => {
-    const timer = setTimeout(() => void submit({ dryRun: true }), typingPauseMs);
+    if (!draft) return undefined;
+    // An answer about a draft that has changed since is dropped.
+    const show = (answer: Verdict): unknown => drafts.get(uid) === draft && setState({ verdict: answer });
+    const timer = setTimeout(() => void check(draft, object).then(show), typingPauseMs);
     return () => clearTimeout(timer);
-  }, [draft]);
+  }, [draft, resourceVersion]);
 
   return (
     <section aria-label="Editor">
-      <textarea
-        class="screen"
-        aria-label="YAML"
-        spellcheck={false}
-        wrap="off"
-        value={draft ?? yamlOf(object)}
-        onInput={(event) => setEditor({ draft: event.currentTarget.value })}
+      <Editor
+        text={draft?.text ?? yamlOf({ ...object, metadata: { ...object.metadata, managedFields: undefined } })}
+        isReadOnly={readOnly !== undefined}
+        onEdit={edit}
       />
       <div class="bar">
         <p role="status" class={verdict ? `notice ${verdict.tone}` : 'quiet'}>
-          {verdict?.text ?? 'The server validates your changes as you type.'}
+          {verdict?.text ??
+            readOnly ??
+            'The server validates your changes as you type. You see a diff before they are applied.'}
         </p>
-        <button disabled={draft === undefined} onClick={() => setEditor({})}>
-          Discard
-        </button>
-        <button disabled={draft === undefined} onClick={() => void submit({ dryRun: false })}>
-          Save
-        </button>
+        <div class="buttons">
+          <button disabled={!draft} onClick={() => finish()}>
+            Discard
+          </button>
+          <Action
+            verb="Apply"
+            subject={`these changes to ${name}`}
+            whyDisabled={verdict?.result ? undefined : 'There is no valid change'}
+            run={apply}
+          >
+            {verdict?.result ? (
+              <Diff before={writablePart(object)} after={writablePart(verdict.result)} />
+            ) : (
+              <p>{verdict?.text}</p>
+            )}
+          </Action>
+        </div>
       </div>
     </section>
   );

@@ -1,0 +1,37 @@
+/** Amounts of CPU and memory, in cores and bytes. */
+import type { Pod, ResourceList } from '@flotilla/api';
+
+export const resourceNames = ['cpu', 'memory'] as const;
+export type ResourceName = (typeof resourceNames)[number];
+export const resourceTitles = { cpu: 'CPU', memory: 'Memory' } as const;
+
+export const sum = (amounts: readonly number[]): number => amounts.reduce((total, amount) => total + amount, 0);
+
+/** A quantity that the server has checked, such as `250m` or `1Gi`, as a number that is exact enough to draw. */
+export function amountOf(quantity: string | number = 0): number {
+  const [, digits, prefix = '_', binary] = /^(.*?)([numkKMGTPE])?(i)?$/.exec(String(quantity)) ?? [];
+  const power = 'num_kMGTPE'.indexOf(prefix.replace('K', 'k')) - 3;
+  return Number(digits) * (binary ? 1024 : 1000) ** power;
+}
+
+export function amountText(amount: number, resource: ResourceName): string {
+  const rounded = (value: number): number => Number(value.toFixed(value < 10 ? 1 : 0));
+  if (amount === 0) return '0';
+  if (resource === 'cpu') return amount < 1 ? `${rounded(amount * 1000)}m` : String(Number(amount.toFixed(2)));
+  const power = Math.max(0, Math.floor(Math.log2(amount) / 10));
+  return `${rounded(amount / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'][power]}`;
+}
+
+export function capacityText(list: ResourceList | undefined): string | undefined {
+  return list && `${amountText(amountOf(list['cpu']), 'cpu')} CPU, ${amountText(amountOf(list['memory']), 'memory')}`;
+}
+
+/** The total requests of the pods while they run: those of a whole pod, or else of its containers and sidecars. */
+export function requested(pods: readonly Pod[], resource: ResourceName): number {
+  const requesters = pods.flatMap(({ spec }) => {
+    if (spec.resources?.requests?.[resource] !== undefined) return [spec.resources];
+    const sidecars = spec.initContainers?.filter(({ restartPolicy }) => restartPolicy === 'Always') ?? [];
+    return [...spec.containers, ...sidecars].map(({ resources }) => resources);
+  });
+  return sum(requesters.map((resources) => amountOf(resources?.requests?.[resource])));
+}

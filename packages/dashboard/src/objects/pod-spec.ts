@@ -1,0 +1,48 @@
+/** The pod spec of an object, and the objects that it refers to. */
+import type { Container, KubeObject, PodSpec } from '@flotilla/api';
+import { type Reference, isKind } from './kinds.ts';
+
+export function podSpecOf(object: KubeObject): PodSpec | undefined {
+  if (isKind(object, 'Pod')) return object.spec;
+  if (isKind(object, 'CronJob')) return object.spec.jobTemplate?.spec?.template?.spec;
+  return isKind(object, 'Deployment', 'StatefulSet', 'DaemonSet', 'ReplicaSet', 'Job')
+    ? object.spec.template?.spec
+    : undefined;
+}
+
+export function containersOf(spec: PodSpec | undefined): readonly Container[] {
+  return [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])];
+}
+
+export interface Dependency extends Reference {
+  /** For example "mounted at /data". */
+  readonly how: string;
+}
+
+/** The claims, ConfigMaps, Secrets and ServiceAccount that a pod or workload uses. One that is used in two ways appears twice. */
+export function dependenciesOf(object: KubeObject): readonly Dependency[] {
+  const spec = podSpecOf(object);
+  const containers = containersOf(spec);
+  const mounts = containers.flatMap(({ volumeMounts }) => volumeMounts ?? []);
+  const found: Dependency[] = [];
+  const add = (how: string, names: Record<string, string | undefined>): void => {
+    for (const [kind, name] of Object.entries(names))
+      if (name) found.push({ kind, namespace: object.metadata.namespace, name, how });
+  };
+  for (const { name, persistentVolumeClaim, ephemeral, configMap, secret, projected } of spec?.volumes ?? []) {
+    const paths = new Set(mounts.filter((mount) => mount.name === name).map(({ mountPath }) => mountPath));
+    const how = paths.size > 0 ? `mounted at ${[...paths].join(', ')}` : `as volume ${name}`;
+    const claim =
+      ephemeral && isKind(object, 'Pod') ? `${object.metadata.name}-${name}` : persistentVolumeClaim?.claimName;
+    add(how, { PersistentVolumeClaim: claim, ConfigMap: configMap?.name, Secret: secret?.secretName });
+    for (const source of projected?.sources ?? [])
+      add(how, { ConfigMap: source.configMap?.name, Secret: source.secret?.name });
+  }
+  for (const { configMapRef, secretRef } of containers.flatMap(({ envFrom }) => envFrom ?? []))
+    add('as environment', { ConfigMap: configMapRef?.name, Secret: secretRef?.name });
+  for (const { name, valueFrom } of containers.flatMap(({ env }) => env ?? []))
+    add(`as variable ${name}`, { ConfigMap: valueFrom?.configMapKeyRef?.name, Secret: valueFrom?.secretKeyRef?.name });
+  for (const { name } of spec?.imagePullSecrets ?? []) add('for image pulls', { Secret: name });
+  add('for API access', { ServiceAccount: spec?.serviceAccountName });
+  return found;
+}

@@ -1,0 +1,70 @@
+/** The rollout and the revisions of a workload, as in `kubectl rollout status` and `history`. */
+import type {
+  ControllerRevision,
+  DaemonSet,
+  Deployment,
+  PodTemplateSpec,
+  ReplicaSet,
+  StatefulSet,
+} from '@flotilla/api';
+import { type Health, healthOf } from './health.ts';
+import { controllerOf } from './holdings.ts';
+import { isKind } from './kinds.ts';
+
+export type RollingWorkload = Deployment | StatefulSet | DaemonSet;
+export const rollingKinds = ['Deployment', 'StatefulSet', 'DaemonSet'] as const;
+export const changeCause = 'kubernetes.io/change-cause';
+
+export interface Revision {
+  readonly number: number;
+  readonly template: PodTemplateSpec;
+  readonly source: ReplicaSet | ControllerRevision;
+}
+
+/** Newest first. */
+export function revisionsOf(
+  { metadata }: RollingWorkload,
+  sources: readonly Revision['source'][],
+): readonly Revision[] {
+  const own = sources.filter((source) => controllerOf(source) === metadata.uid);
+  return own.map(revisionOf).sort((one, other) => other.number - one.number);
+}
+
+function revisionOf(source: Revision['source']): Revision {
+  if (!('spec' in source)) {
+    const { metadata, spec } = (source.data as { spec: { template: PodTemplateSpec } }).spec.template;
+    return { source, number: source.revision ?? 0, template: { metadata, spec } };
+  }
+  const { metadata, spec } = source.spec.template ?? {};
+  const { 'pod-template-hash': _, ...labels } = metadata?.labels ?? {};
+  const number = Number(source.metadata.annotations?.['deployment.kubernetes.io/revision'] ?? 0);
+  return { source, number, template: { metadata: { ...metadata, labels }, spec } };
+}
+
+function countsOf(workload: RollingWorkload): Record<'wanted' | 'total' | 'updated' | 'available', number | undefined> {
+  if (isKind(workload, 'DaemonSet')) {
+    const { desiredNumberScheduled, currentNumberScheduled, updatedNumberScheduled, numberAvailable } =
+      workload.status ?? {};
+    return {
+      wanted: desiredNumberScheduled,
+      total: currentNumberScheduled,
+      updated: updatedNumberScheduled,
+      available: numberAvailable,
+    };
+  }
+  const { replicas, updatedReplicas, availableReplicas } = workload.status ?? {};
+  return { wanted: workload.spec.replicas, total: replicas, updated: updatedReplicas, available: availableReplicas };
+}
+
+export const isPaused = (workload: RollingWorkload): boolean =>
+  isKind(workload, 'Deployment') && workload.spec.paused === true;
+
+export function rolloutOf(workload: RollingWorkload): Health {
+  const { wanted = 0, total = 0, updated = 0, available = 0 } = countsOf(workload);
+  const why = `${updated} of ${wanted} replicas updated, ${available} available${total > updated ? `, ${total - updated} old` : ''}`;
+  if (isPaused(workload)) return { tone: 'done', word: 'Paused', why };
+  if (healthOf(workload).tone === 'bad') return { tone: 'bad', word: 'Stalled', why };
+  const isObserved = workload.status?.observedGeneration === workload.metadata.generation;
+  const isComplete = isObserved && [total, updated, available].every((count) => count === wanted);
+  return isComplete ? { tone: 'good', word: 'Complete', why } : { tone: 'waiting', word: 'In progress', why };
+}

@@ -1,0 +1,41 @@
+/**
+ * Hides the values of Secrets, also of those inside other objects, such as the templates for child clusters. All annotations of such
+ * an object are hidden too: kubectl and other tools keep a copy of what they applied there.
+ */
+import type { KubeObject } from '@flotilla/api';
+
+export const mask = '••••••••';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
+
+function mapValues(fields: Fields, change: (value: unknown, key: string) => unknown): unknown {
+  const entries = Object.entries(fields).map(([key, value]) => [key, change(value, key)] as const);
+  return Array.isArray(fields) ? entries.map(([, value]) => value) : Object.fromEntries(entries);
+}
+
+function secretFieldsOf({ kind, feed }: Fields): readonly string[] {
+  if (kind === 'Secret') return ['data', 'stringData'];
+  // Clusternet's Descriptions and overrides name their object in `feed`, and hold it as text.
+  return isObject(feed) && feed['kind'] === 'Secret' ? ['raw', 'overrides'] : [];
+}
+
+function embedsSecret(value: unknown): boolean {
+  return (
+    isObject(value) && (secretFieldsOf(value).some((key) => key in value) || Object.values(value).some(embedsSecret))
+  );
+}
+
+function masked(value: unknown): unknown {
+  if (!isObject(value)) return value;
+  const hidden = ['annotations', ...secretFieldsOf(value)];
+  return mapValues(value, (field, key) => {
+    if (!hidden.includes(key)) return masked(field);
+    return isObject(field) ? mapValues(field, () => mask) : mask;
+  });
+}
+
+export const holdsSecret = (object: KubeObject): boolean => object.kind === 'Secret' || embedsSecret(object);
+
+export const withSecretsHidden = (object: KubeObject): KubeObject => masked(object) as KubeObject;

@@ -1,0 +1,81 @@
+/** The summaries of claims, ConfigMaps and Secrets: what they hold, and who uses them. */
+import type { ConfigMap, KubeObject, PersistentVolumeClaim, Secret } from '@flotilla/api';
+import type { VNode } from 'preact';
+import { healthOf } from '../../objects/health.ts';
+import { topLevel } from '../../objects/holdings.ts';
+import { dependenciesOf } from '../../objects/pod-spec.ts';
+import { mask } from '../../objects/secrets.ts';
+import { Card, Facts } from '../../parts/card.tsx';
+import { List, nameColumn } from '../../parts/list.tsx';
+import { Link, State } from '../../parts/marks.tsx';
+import { useWorkloads } from '../../server/use-workloads.ts';
+
+export function ClaimSummary({ claim }: { readonly claim: PersistentVolumeClaim }): VNode {
+  const { volumeName, storageClassName, resources } = claim.spec;
+  const facts = {
+    Requested: resources?.requests?.['storage'],
+    Volume: volumeName ? <Link to={{ kind: 'PersistentVolume', name: volumeName }} /> : 'None yet',
+    Class: storageClassName && <Link to={{ kind: 'StorageClass.storage.k8s.io', name: storageClassName }} />,
+  };
+  return (
+    <>
+      <UsedBy object={claim} />
+      <Card title="Storage">
+        <Facts of={facts} />
+      </Card>
+    </>
+  );
+}
+
+function decoded(base64: string): string {
+  if (base64 === mask) return mask;
+  const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
+  const text = new TextDecoder().decode(bytes);
+  return text.includes('\uFFFD') ? `(${bytes.length} bytes of binary data)` : text;
+}
+
+export function DataSummary({ object }: { readonly object: ConfigMap | Secret }): VNode {
+  const { data = {}, binaryData = {} } = object.kind === 'Secret' ? { binaryData: object.data } : (object as ConfigMap);
+  const entries = [
+    ...Object.entries(data),
+    ...Object.entries(binaryData).map(([key, value]) => [key, decoded(value)] as const),
+  ];
+  return (
+    <>
+      <Card title="Data">
+        {entries.map(([key, value]) => (
+          <div key={key}>
+            <h3>{key}</h3>
+            <pre class="value">{value}</pre>
+          </div>
+        ))}
+        {entries.length === 0 && <p class="quiet">It is empty.</p>}
+      </Card>
+      <UsedBy object={object} />
+    </>
+  );
+}
+
+/** Workloads are listed too, because one may have no pod right now. */
+export function UsedBy({ object: { kind, metadata } }: { readonly object: KubeObject }): VNode {
+  const { workloads, pods, readings } = useWorkloads(metadata.namespace);
+  const usesOf = (user: KubeObject): string =>
+    dependenciesOf(user)
+      .filter((one) => one.kind === kind && one.name === metadata.name)
+      .map(({ how }) => how)
+      .join('; ');
+  return (
+    <List
+      title="Used by"
+      objects={[...topLevel(workloads), ...pods].filter(usesOf)}
+      columns={[
+        nameColumn,
+        { title: 'How', cell: usesOf },
+        { title: 'State', cell: (user) => <State {...healthOf(user)} why={undefined} /> },
+      ]}
+      readings={readings}
+      rowsPerPage={10}
+      empty="No pod or pod template refers to it."
+    />
+  );
+}

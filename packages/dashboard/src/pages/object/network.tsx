@@ -1,0 +1,136 @@
+/** The summaries of Services and Ingresses: where they answer, and what is behind them. */
+import type { Ingress, IngressBackend, Service } from '@flotilla/api';
+import { ingressUrls, serviceUrls } from '@flotilla/api/urls';
+import type { VNode } from 'preact';
+import { type Endpoint, endpointsOf, whyNoEndpoints } from '../../objects/endpoints.ts';
+import type { Health } from '../../objects/health.ts';
+import { referenceTo } from '../../objects/kinds.ts';
+import { Card, Facts, chips } from '../../parts/card.tsx';
+import { type Column, Table } from '../../parts/list.tsx';
+import { Link, Notice, Problems, State } from '../../parts/marks.tsx';
+import { useObjects } from '../../server/use-objects.ts';
+
+/** The URLs come from objects, so only HTTP is linked. A referrer would give away the secret in the page's address. */
+function linksTo(urls: readonly string[]): VNode[] | undefined {
+  if (urls.length === 0) return undefined;
+  return urls.map((url) => (
+    <div>
+      {/^https?:\/\//.test(url) ? (
+        <a href={url} target="_blank" rel="noreferrer">
+          {url}
+        </a>
+      ) : (
+        url
+      )}
+    </div>
+  ));
+}
+
+interface Rule {
+  readonly match: string;
+  readonly backend: IngressBackend['service'];
+}
+
+function rulesOf({ spec }: Ingress): readonly Rule[] {
+  const rules = (spec.rules ?? []).flatMap(({ host = '*', http }) =>
+    (http?.paths ?? []).map(({ path = '/', backend }) => ({ match: host + path, backend: backend?.service })),
+  );
+  return spec.defaultBackend ? [...rules, { match: '(default)', backend: spec.defaultBackend.service }] : rules;
+}
+
+export function ServiceSummary({ service }: { readonly service: Service }): VNode {
+  const { namespace, name } = service.metadata;
+  const { type, ports = [], externalName, selector } = service.spec;
+  const ingresses = useObjects('Ingress', { namespace }).value?.filter((one) =>
+    rulesOf(one).some(({ backend }) => backend?.name === name),
+  );
+  const urls = linksTo(serviceUrls(service));
+  const tcp = ports.find(({ protocol }) => protocol === 'TCP');
+  const facts = {
+    URL: urls ?? (type === 'LoadBalancer' ? 'None yet.' : 'None. A Service of type LoadBalancer gets one.'),
+    'Port forward':
+      !urls && tcp && selector && chips([`kubectl port-forward -n ${namespace} service/${name} :${tcp.port}`]),
+    'In the cluster': chips(
+      ports.length > 0 ? ports.map(({ port }) => `${name}.${namespace}:${port}`) : [`${name}.${namespace}`],
+    ),
+    'Alias of': externalName,
+    Ingresses: ingresses?.map((one) => (
+      <div>
+        <Link to={referenceTo(one)} />
+      </div>
+    )),
+  };
+  return (
+    <>
+      <Card title="Access">
+        <Facts of={facts} />
+      </Card>
+      {type !== 'ExternalName' && <Endpoints service={service} />}
+    </>
+  );
+}
+
+function Endpoints({ service }: { readonly service: Service }): VNode {
+  const { namespace } = service.metadata;
+  const [slices, pods] = [useObjects('EndpointSlice', { namespace }), useObjects('Pod', { namespace })];
+  const endpoints = endpointsOf(service, slices.value ?? []);
+  const columns: readonly Column<Endpoint>[] = [
+    { title: 'Pod', cell: ({ pod }) => pod && <Link to={{ kind: 'Pod', namespace, name: pod }} /> },
+    { title: 'Address', cell: ({ address }) => address },
+    {
+      title: 'State',
+      cell: ({ isReady }) => (isReady ? <State tone="good" word="Ready" /> : <State tone="waiting" word="Not ready" />),
+    },
+    { title: 'Node', isDetail: true, cell: ({ node }) => node && <Link to={{ kind: 'Node', name: node }} /> },
+  ];
+  return (
+    <Card title="Endpoints">
+      <Problems readings={[slices, pods]} />
+      {slices.value && pods.value && !endpoints.some(({ isReady }) => isReady) && (
+        <Notice tone="bad">{whyNoEndpoints(service, pods.value)}</Notice>
+      )}
+      {endpoints.length > 0 && <Table columns={columns} rows={endpoints} keyOf={({ address }) => address} />}
+    </Card>
+  );
+}
+
+export function IngressSummary({ ingress }: { readonly ingress: Ingress }): VNode {
+  const { namespace } = ingress.metadata;
+  const [services, slices] = [useObjects('Service', { namespace }), useObjects('EndpointSlice', { namespace })];
+  const backendHealth = ({ backend }: Rule): Health => {
+    const service = services.value?.find(({ metadata }) => metadata.name === backend?.name);
+    if (!service) return { tone: 'bad', word: 'No such Service' };
+    if (service.spec.type === 'ExternalName') return { tone: 'done', word: 'ExternalName' };
+    const wanted = backend?.port;
+    if (!service.spec.ports?.some(({ name, port }) => (wanted?.name ? name === wanted.name : port === wanted?.number)))
+      return { tone: 'bad', word: 'No such port' };
+    return endpointsOf(service, slices.value ?? []).some(({ isReady }) => isReady)
+      ? { tone: 'good', word: 'Ready' }
+      : { tone: 'bad', word: 'No endpoints' };
+  };
+  const columns: readonly Column<Rule>[] = [
+    { title: 'Host and path', cell: ({ match }) => match },
+    {
+      title: 'Service',
+      cell: ({ backend }) =>
+        backend && (
+          <>
+            <Link to={{ kind: 'Service', namespace, name: backend.name }} />:
+            {backend.port?.name ?? backend.port?.number}
+          </>
+        ),
+    },
+    { title: 'State', cell: (rule) => services.value && slices.value && <State {...backendHealth(rule)} /> },
+  ];
+  return (
+    <>
+      <Card title="Access">
+        <Facts of={{ URL: linksTo(ingressUrls(ingress)) ?? 'None. No controller serves this Ingress yet.' }} />
+      </Card>
+      <Card title="Rules">
+        <Problems readings={[services, slices]} />
+        <Table columns={columns} rows={rulesOf(ingress)} keyOf={({ match }) => match} />
+      </Card>
+    </>
+  );
+}

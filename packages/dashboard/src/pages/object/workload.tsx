@@ -1,0 +1,155 @@
+/** The summaries of pods and of the objects that have pods: what runs, how far the rollout is, and what ran before. */
+import type { Container, KubeObject, Node, Pod, PodSpec } from '@flotilla/api';
+import type { VNode } from 'preact';
+import { labelTexts } from '../../objects/endpoints.ts';
+import { containerHealth } from '../../objects/health.ts';
+import { podsByWorkload } from '../../objects/holdings.ts';
+import { isKind } from '../../objects/kinds.ts';
+import { containersOf, dependenciesOf, podSpecOf } from '../../objects/pod-spec.ts';
+import {
+  type Revision,
+  type RollingWorkload,
+  changeCause,
+  isPaused,
+  revisionsOf,
+  rollingKinds,
+  rolloutOf,
+} from '../../objects/rollout.ts';
+import { Action } from '../../parts/action.tsx';
+import { Card, Facts, chips } from '../../parts/card.tsx';
+import { lazy } from '../../parts/lazy.tsx';
+import { type Column, Table } from '../../parts/list.tsx';
+import { Age, Link, Problems, State } from '../../parts/marks.tsx';
+import { Usage } from '../../parts/usage.tsx';
+import { useObjects } from '../../server/use-objects.ts';
+import { useWorkloads } from '../../server/use-workloads.ts';
+import { rollBack } from '../../server/writes.ts';
+import { podsOfStackService } from '../addons.tsx';
+import { PodList } from '../pods.tsx';
+
+const Diff = lazy(async () => (await import('../../parts/code.tsx')).Diff);
+
+const imagesOf = (spec: PodSpec | undefined): VNode[] => chips(containersOf(spec).map(({ image }) => image));
+
+export function WorkloadSummary({ workload }: { readonly workload: KubeObject }): VNode {
+  const { namespace, uid } = workload.metadata;
+  const { workloads, pods: all, readings } = useWorkloads(namespace);
+  const pods = isKind(workload, 'StackService')
+    ? podsOfStackService(workload, all)
+    : (podsByWorkload(all, workloads).get(uid) ?? []);
+  return (
+    <>
+      {podSpecOf(workload) && <Containers object={workload} />}
+      {isKind(workload, ...rollingKinds) && <Rollout workload={workload} />}
+      <Usage pods={pods} namespace={namespace} />
+      <PodList pods={pods} readings={readings} namespace={namespace} />
+    </>
+  );
+}
+
+export function PodSummary({ pod }: { readonly pod: Pod }): VNode {
+  return (
+    <>
+      <Containers object={pod} />
+      <Usage pods={[pod]} namespace={pod.metadata.namespace} />
+    </>
+  );
+}
+
+export function NodeSummary({ node: { metadata, spec, status } }: { readonly node: Node }): VNode {
+  const reading = useObjects('Pod', { fields: { 'spec.nodeName': metadata.name } });
+  const taints = spec?.taints?.map(({ key, value, effect }) => `${key}${value ? `=${value}` : ''}:${effect}`) ?? [];
+  return (
+    <>
+      {taints.length > 0 && (
+        <Card title="Taints">
+          <p>{chips(taints)}</p>
+        </Card>
+      )}
+      <Usage pods={reading.value ?? []} namespace={undefined} allocatable={status?.allocatable} />
+      <PodList pods={reading.value ?? []} readings={[reading]} />
+    </>
+  );
+}
+
+function Containers({ object }: { readonly object: KubeObject }): VNode {
+  const spec = podSpecOf(object);
+  const status = isKind(object, 'Pod') ? object.status : undefined;
+  const statuses = [...(status?.containerStatuses ?? []), ...(status?.initContainerStatuses ?? [])];
+  const state: Column<Container> = {
+    title: 'State',
+    cell: ({ name }) => <State {...containerHealth(statuses.find((one) => one.name === name))} />,
+  };
+  const columns: readonly Column<Container>[] = [
+    {
+      title: 'Name',
+      cell: (container) => `${container.name}${spec?.initContainers?.includes(container) ? ' (init)' : ''}`,
+    },
+    ...(status ? [state] : []),
+    { title: 'Image', cell: ({ image }) => chips([image]) },
+    {
+      title: 'Ports',
+      isDetail: true,
+      cell: ({ ports }) => chips(ports?.map(({ containerPort, protocol }) => `${containerPort}/${protocol}`)),
+    },
+    { title: 'Requests', isDetail: true, cell: ({ resources }) => chips(labelTexts(resources?.requests)) },
+    { title: 'Limits', isDetail: true, cell: ({ resources }) => chips(labelTexts(resources?.limits)) },
+  ];
+  const uses = dependenciesOf(object).map((one) => (
+    <div>
+      {one.kind} <Link to={one} /> <span class="quiet">{one.how}</span>
+    </div>
+  ));
+  return (
+    <Card title="Containers">
+      <Table columns={columns} rows={containersOf(spec)} keyOf={({ name }) => name} />
+      <Facts of={{ Node: spec?.nodeName && <Link to={{ kind: 'Node', name: spec.nodeName }} />, Uses: uses }} />
+    </Card>
+  );
+}
+
+function Rollout({ workload }: { readonly workload: RollingWorkload }): VNode {
+  const { name, namespace } = workload.metadata;
+  const sources = useObjects(workload.kind === 'Deployment' ? 'ReplicaSet' : 'ControllerRevision', { namespace });
+  const revisions = revisionsOf(workload, sources.value ?? []);
+  const rollback = (revision: Revision): VNode => (
+    <Action
+      verb="Roll back"
+      subject={`${name} to revision ${revision.number}`}
+      whyDisabled={isPaused(workload) ? 'Resume the Deployment first' : undefined}
+      run={() => rollBack(workload, revision)}
+    >
+      <p>Its pods are replaced, with this change to their template:</p>
+      <Diff before={workload.spec.template} after={revision.template} />
+    </Action>
+  );
+  const columns: readonly Column<Revision>[] = [
+    {
+      title: 'History',
+      cell: ({ number, source }) => (
+        <>
+          Revision {number}
+          <small>{source.metadata.annotations?.[changeCause]}</small>
+        </>
+      ),
+    },
+    { title: 'Images', cell: ({ template }) => imagesOf(template.spec) },
+    { title: 'Age', isDetail: true, cell: ({ source }) => <Age since={source.metadata.creationTimestamp} /> },
+    {
+      title: '',
+      cell: (revision) => (
+        <div class="buttons">{revision === revisions[0] ? <span class="quiet">Current</span> : rollback(revision)}</div>
+      ),
+    },
+  ];
+  return (
+    <section aria-label="Rollout">
+      <div class="bar">
+        <h2>Rollout</h2>
+        <State {...rolloutOf(workload)} />
+      </div>
+      <Problems readings={[sources]} />
+      <Table columns={columns} rows={revisions} keyOf={({ source }) => source.metadata.uid} />
+    </section>
+  );
+}

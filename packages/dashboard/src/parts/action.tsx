@@ -1,0 +1,81 @@
+/** A button that changes the cluster, after a confirmation. The dialog stays open while the change runs, and if it fails. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { sentenceOf } from '../server/request.ts';
+import type { Progress } from '../server/writes.ts';
+import { Notice } from './marks.tsx';
+
+interface Props {
+  readonly verb: string;
+  /** Completes the question that begins with the verb. */
+  readonly subject: string;
+  readonly isDestructive?: boolean;
+  readonly whyDisabled?: string | undefined;
+  /** The consequences, and any form fields. Mounted only while the dialog is open. */
+  readonly children: ComponentChildren;
+  run(context: Progress & { readonly form: FormData }): Promise<void>;
+}
+
+export function Action(props: Props): VNode {
+  const { verb, isDestructive, whyDisabled } = props;
+  const [isOpen, setIsOpen] = useState(false);
+  return (
+    <>
+      <button
+        class={isDestructive ? 'bad' : undefined}
+        disabled={whyDisabled !== undefined}
+        title={whyDisabled}
+        onClick={() => setIsOpen(true)}
+      >
+        {verb}
+      </button>
+      {isOpen && <Confirmation {...props} onClose={() => setIsOpen(false)} />}
+    </>
+  );
+}
+
+function Confirmation({ verb, subject, isDestructive, children, run, onClose }: Props & { onClose(): void }): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [controller] = useState(() => new AbortController());
+  const [state, setState] = useState<{ readonly tone: 'waiting' | 'bad'; readonly text: string }>();
+  const isRunning = state?.tone === 'waiting';
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    return () => controller.abort();
+  }, []);
+
+  const confirm = async (form: FormData): Promise<void> => {
+    const report = (text: string): void => setState({ tone: 'waiting', text });
+    report('Working…');
+    try {
+      await run({ form, report, signal: controller.signal });
+      dialog.current?.close();
+    } catch (error) {
+      setState({ tone: 'bad', text: sentenceOf(error) });
+    }
+  };
+  return (
+    <dialog ref={dialog} aria-label={verb} onClose={onClose}>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          void confirm(new FormData(event.currentTarget));
+        }}
+      >
+        <h2>
+          {verb} {subject}?
+        </h2>
+        {children}
+        {state && <Notice tone={state.tone}>{state.text}</Notice>}
+        <div class="buttons">
+          <button type="button" onClick={() => dialog.current?.close()}>
+            {isRunning ? 'Stop' : 'Cancel'}
+          </button>
+          <button class={isDestructive ? 'primary bad' : 'primary'} disabled={isRunning}>
+            {verb}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}

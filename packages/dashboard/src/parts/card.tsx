@@ -1,0 +1,29 @@
+/** The boxes that pages are made of. */
+import type { ComponentChildren, VNode } from 'preact';
+
+export function Card({ title, children }: { readonly title: string; readonly children: ComponentChildren }): VNode {
+  return (
+    <section aria-label={title}>
+      <h2>{title}</h2>
+      {children}
+    </section>
+  );
+}
+
+/** A definition list, without the facts that are absent or empty. */
+export function Facts({ of }: { readonly of: Readonly<Record<string, ComponentChildren>> }): VNode {
+  const facts = Object.entries(of).filter(([, fact]) => (Array.isArray(fact) ? fact.length > 0 : fact || fact === 0));
+  return (
+    <dl>
+      {facts.map(([title, fact]) => (
+        <div key={title}>
+          <dt>{title}</dt>
+          <dd>{fact}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+export const chips = (texts: readonly (string | undefined)[] = []): VNode[] =>
+  texts.map((text) => <code class="chip">{text}</code>);

@@ -1,0 +1,17 @@
+/** A chart of a value over time, with a caption. */
+import type { ComponentChildren, VNode } from 'preact';
+import { lazy } from './lazy.tsx';
+import type { PlotProps } from './plot.tsx';
+
+const Plot = lazy(async () => (await import('./plot.tsx')).Plot);
+
+export function Chart({ children, ...plot }: PlotProps & { readonly children: ComponentChildren }): VNode {
+  return (
+    <figure>
+      <figcaption>{children}</figcaption>
+      <div class="plot">
+        <Plot {...plot} />
+      </div>
+    </figure>
+  );
+}

@@ -1,0 +1,18 @@
+/** Components whose libraries are large, and are loaded when they are first shown. */
+import type { FunctionComponent } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { Notice } from './marks.tsx';
+
+export function lazy<Props extends object>(load: () => Promise<FunctionComponent<Props>>): FunctionComponent<Props> {
+  const Failure = () => <Notice tone="bad">Failed to load this part of the page. Reload the page.</Notice>;
+  let Loaded: FunctionComponent<Props> | undefined;
+  return (props) => {
+    const [, setIsSettled] = useState(false);
+    const settle = (component: FunctionComponent<Props>): void => {
+      Loaded = component;
+      setIsSettled(true);
+    };
+    useEffect(() => void load().then(settle, () => settle(Failure)), []);
+    return Loaded ? <Loaded {...props} /> : null;
+  };
+}

@@ -1,0 +1,108 @@
+/** The changes that the page can make. Each sends what the kubectl command of its name does, and throws what `request` throws. */
+import type { KubeList, KubeObject, Node, Pod } from '@flotilla/api';
+import { keyOf } from '../objects/kinds.ts';
+import { type Revision, type RollingWorkload, changeCause } from '../objects/rollout.ts';
+import { pathOf, pathTo } from './discovery.ts';
+import { Rejection, getJson, request } from './request.ts';
+
+const manager = 'fieldManager=flotilla-dashboard';
+const drainPauseMs = 1_000;
+
+async function send(method: 'POST' | 'DELETE' | 'PATCH', path: string, body: object): Promise<void> {
+  const patchType = Array.isArray(body) ? 'json-patch+json' : 'merge-patch+json';
+  const headers = { 'content-type': `application/${method === 'PATCH' ? patchType : 'json'}` };
+  await request(`${path}?${manager}`, { method, headers, body: JSON.stringify(body) });
+}
+
+export const patchSpec = (object: KubeObject, spec: object): Promise<void> => send('PATCH', pathTo(object), { spec });
+
+export function scale(object: KubeObject, replicas: number): Promise<void> {
+  return send('PATCH', `${pathTo(object)}/scale`, { spec: { replicas } });
+}
+
+export function restart(workload: RollingWorkload): Promise<void> {
+  const annotations = { 'kubectl.kubernetes.io/restartedAt': new Date().toISOString() };
+  return patchSpec(workload, { template: { metadata: { annotations } } });
+}
+
+export function rollBack(workload: RollingWorkload, { template, source }: Revision): Promise<void> {
+  const annotations = { ...workload.metadata.annotations, [changeCause]: source.metadata.annotations?.[changeCause] };
+  return send('PATCH', pathTo(workload), [
+    { op: 'replace', path: '/spec/template', value: template },
+    { op: 'add', path: '/metadata/annotations', value: annotations },
+  ]);
+}
+
+/** Never deletes a newer object of the same name. */
+export function remove(object: KubeObject): Promise<void> {
+  return send('DELETE', pathTo(object), {
+    propagationPolicy: 'Background',
+    preconditions: { uid: object.metadata.uid },
+  });
+}
+
+export async function replace(
+  object: KubeObject,
+  { yaml, dryRun }: { readonly yaml: string; readonly dryRun: boolean },
+): Promise<{ readonly result: KubeObject; readonly warnings: string | undefined }> {
+  const response = await request(`${pathTo(object)}?${manager}&fieldValidation=Strict${dryRun ? '&dryRun=All' : ''}`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/yaml' },
+    body: yaml,
+  });
+  return {
+    result: (await response.json()) as KubeObject,
+    warnings: response.headers.get('warning')?.replaceAll('299 - ', ''),
+  };
+}
+
+/** A drain leaves static pods and those of DaemonSets. */
+export function isEvictedByDrain({ metadata: { annotations, ownerReferences } }: Pod): boolean {
+  return (
+    annotations?.['kubernetes.io/config.mirror'] === undefined &&
+    !ownerReferences?.some(({ kind, controller }) => controller && kind === 'DaemonSet')
+  );
+}
+
+export interface Progress {
+  readonly signal: AbortSignal;
+  report(sentence: string): void;
+}
+
+/** Cordons the node and evicts its pods, until they are gone or the signal aborts. It waits for disruption budgets. */
+export async function drain(node: Node, { signal, report }: Progress): Promise<void> {
+  await patchSpec(node, { unschedulable: true });
+  const path = `${pathOf({ kind: 'Pod' })}?fieldSelector=spec.nodeName=${node.metadata.name}`;
+  const list = async (): Promise<readonly Pod[]> => (await getJson<KubeList<Pod>>(path, signal)).items;
+  let left = (await list()).filter(isEvictedByDrain);
+  // A replacement that tolerates the cordon may come back to this node. Evicting those too would never end.
+  const uids = new Set(left.map(({ metadata }) => metadata.uid));
+  while (left.length > 0) {
+    let obstacle = '';
+    for (const pod of left.filter(({ metadata }) => !metadata.deletionTimestamp)) {
+      signal.throwIfAborted();
+      obstacle = (await evict(pod)) ?? obstacle;
+    }
+    report(`Pods left: ${left.length}. ${obstacle}`);
+    await new Promise((resolve) => setTimeout(resolve, drainPauseMs));
+    left = (await list()).filter(({ metadata }) => uids.has(metadata.uid));
+  }
+}
+
+/** Returns the reason if the eviction must be tried again. */
+async function evict(pod: Pod): Promise<string | undefined> {
+  const { name, namespace, uid } = pod.metadata;
+  const eviction = {
+    apiVersion: 'policy/v1',
+    kind: 'Eviction',
+    metadata: { name, namespace },
+    deleteOptions: { preconditions: { uid } },
+  };
+  try {
+    await send('POST', `${pathTo(pod)}/eviction`, eviction);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof Rejection) || ![404, 409, 429].includes(error.code)) throw error;
+    return error.code === 429 ? `${keyOf(pod)}: ${error.message}` : undefined;
+  }
+}

@@ -1,0 +1,85 @@
+/** Chromium on the dashboard of a cluster. With PICTURES=DIRECTORY, `fitsScreens` keeps a screenshot of each page. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { type Locator, type Page, chromium } from 'playwright-core';
+import type { Test } from 'tap';
+import { type Cluster, runCommand } from '../../support/cluster.ts';
+import { until } from '../../support/until.ts';
+
+export interface Dashboard {
+  readonly cluster: Cluster;
+  readonly link: string;
+  readonly page: Page;
+  readonly dialog: Locator;
+  /** Uncaught errors, and violations of the content security policy. */
+  readonly crashes: readonly string[];
+  /** Returns the output. @throws Error if kubectl fails. */
+  kubectl(words: string, input?: string): Promise<string>;
+  region(name: string): Locator;
+  rows(region: string): Locator;
+  open(route: string): Promise<unknown>;
+  follow(link: string | RegExp): Promise<void>;
+  press(button: string): Promise<void>;
+  /** Confirms the open dialog, and waits until its action has succeeded. */
+  confirm(): Promise<void>;
+}
+
+export async function linkIn(printed: () => string): Promise<string> {
+  const link = (): string => /http:\S+\/dashboard\/\S*/.exec(printed())?.[0] ?? '';
+  await until('the link is printed', () => link() !== '');
+  return link();
+}
+
+export async function openDashboard(t: Test, cluster: Cluster): Promise<Dashboard> {
+  const link = await linkIn(cluster.printed);
+  const browser = await chromium.launch({
+    executablePath: execFileSync('which', ['chromium']).toString().trim(),
+    args: ['--disable-gpu'],
+  });
+  t.teardown(() => browser.close());
+  const page = await browser.newPage();
+  page.setDefaultTimeout(120_000);
+  const crashes: string[] = [];
+  page.on('pageerror', ({ message }) => crashes.push(message));
+  page.on('console', (line) => line.text().includes('Content Security Policy') && crashes.push(line.text()));
+  const region = (name: string): Locator => page.locator(`section[aria-label="${name}"]`);
+  const dialog = page.locator('dialog');
+  return {
+    cluster,
+    link,
+    page,
+    dialog,
+    crashes,
+    region,
+    rows: (name) => region(name).locator('tbody tr'),
+    open: (route) => page.goto(`${link}#/${route}`),
+    follow: (name) => page.getByRole('link', { name, exact: true }).first().press('Enter'),
+    press: (name) => page.getByRole('button', { name, exact: true, disabled: false }).last().press('Enter'),
+    async confirm() {
+      await dialog.locator('button.primary').press('Enter');
+      await dialog.waitFor({ state: 'detached' });
+    },
+    async kubectl(words, input = '') {
+      const env = { ...process.env, HOME: cluster.directory, KUBECONFIG: cluster.kubeconfig };
+      const { code, stdout, stderr } = await runCommand('kubectl', words.split(' '), { env, input });
+      if (code !== 0) throw new Error(`kubectl ${words}: ${stderr}`);
+      return stdout.trim();
+    },
+  };
+}
+
+export async function shows(t: Test, place: Locator, text: string | RegExp): Promise<void> {
+  await t.resolves(place.filter({ hasText: text }).first().waitFor(), `it shows ${String(text)}`);
+}
+
+/** Resizing is costly, so the small size checks only the overview. */
+export async function fitsScreens(t: Test, page: Page, name: string): Promise<void> {
+  const directory = process.env['PICTURES'];
+  if (!directory && !isFullSize && name !== 'overview') return;
+  for (const width of [390, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, `${name} fits ${width} pixels`);
+    if (directory) await page.screenshot({ path: join(directory, `${name}-${width}.png`) });
+  }
+}
