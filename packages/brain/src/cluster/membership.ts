@@ -30,14 +30,18 @@ export interface Membership {
  * Parses `name=url` pairs into a map from name to URLs. A name is repeated for each of its URLs. Adds errors to
  * `problems`.
  */
-export function parseInitialCluster(text: string, problems: string[]): ReadonlyMap<string, readonly string[]> {
+export function parseInitialCluster(
+  text: string,
+  problems: string[],
+  flag = 'initial-cluster',
+): ReadonlyMap<string, readonly string[]> {
   const urlsByName = new Map<string, string[]>();
   for (const pair of text.split(',').filter((part) => part !== '')) {
     const cut = pair.indexOf('=');
     const name = pair.slice(0, cut);
     const url = pair.slice(cut + 1);
     const problem = cut < 1 ? `"${pair}" is not name=url` : urlProblem(url);
-    if (problem !== undefined) problems.push(`--initial-cluster: ${problem}`);
+    if (problem !== undefined) problems.push(`--${flag}: ${problem}`);
     else urlsByName.set(name, [...(urlsByName.get(name) ?? []), url]);
   }
   return urlsByName;

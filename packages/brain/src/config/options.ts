@@ -163,6 +163,11 @@ export const brainOptionTable = {
     default: false,
     help: 'Dial each member at the --initial-advertise-peer-urls with which it connects, even before `member update`; set it on all members',
   },
+  'peer-url-overrides': {
+    kind: 'string',
+    default: '',
+    help: 'Dial these members here instead of at their advertised peer URLs: name=url pairs, separated by commas',
+  },
   'strict-reconfig-check': {
     kind: 'boolean',
     default: true,
@@ -241,6 +246,8 @@ export interface BrainSettings extends MemberTlsSettings {
   /** Rejects membership changes that would endanger the quorum. */
   readonly strictReconfigCheck: boolean;
   readonly followsPeerUrls: boolean;
+  /** Member name → the URLs at which it is dialed. */
+  readonly peerUrlOverrides: ReadonlyMap<string, readonly string[]>;
   readonly listenClientUrls: readonly string[];
   /** If any are given, clients get HTTP/1.1 only on these URLs, and these URLs serve nothing else. */
   readonly listenClientHttpUrls: readonly string[];
@@ -307,6 +314,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     values['initial-cluster'] ?? peerUrls.map((url) => `${values.name}=${url}`).join(','),
     problems,
   );
+  const peerUrlOverrides = parseInitialCluster(values['peer-url-overrides'], problems, 'peer-url-overrides');
   const autoCompaction = autoCompactionOf(values, problems);
   const named = initialCluster.get(values.name);
   if (problems.length === 0 && named && [...named].sort().join() !== [...peerUrls].sort().join()) {
@@ -330,6 +338,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     unsafeNoFsync: values['unsafe-no-fsync'],
     maxLearners: values['max-learners'],
     followsPeerUrls: values['follow-peer-urls'],
+    peerUrlOverrides,
     strictReconfigCheck: values['strict-reconfig-check'],
     listenClientUrls: values['listen-client-urls'],
     listenClientHttpUrls: values['listen-client-http-urls'],

@@ -29,6 +29,8 @@ export interface PeerListOptions {
    * quorum, which may need the member that has moved. Default: false.
    */
   readonly followsUrls?: boolean;
+  /** Member name → the URLs at which it is dialed, whatever the state says. Default: none. */
+  readonly urlOverrides?: ReadonlyMap<string, readonly string[]>;
 }
 
 export class PeerList {
@@ -74,8 +76,10 @@ export class PeerList {
   /** Call this when the membership or the leader has changed. */
   refresh(): void {
     if (this.#stopped) return;
-    const { membership, transport } = this.#options;
-    const others = this.members.filter(({ id }) => id !== membership.self.id);
+    const { membership, transport, urlOverrides } = this.#options;
+    const others = this.members
+      .filter(({ id }) => id !== membership.self.id)
+      .map((member) => ({ ...member, peerUrls: urlOverrides?.get(member.name) ?? member.peerUrls }));
     const peers = new Map<NodeId, Peer>(others.map((peer) => [peer.id, this.#announced.get(peer.id) ?? peer]));
     for (const id of this.#strangers.keys()) if (peers.has(id) || this.#isGone(id)) this.#strangers.delete(id);
     for (const peer of this.#peers.values()) if (this.#isKept(peer.id)) peers.set(peer.id, peers.get(peer.id) ?? peer);

@@ -99,7 +99,12 @@ export function createParts(core: MemberCore): MemberParts {
     onFailure: failure.fail,
   };
   const shared = { self, raft, machine, leadership, proposals, reads, transport, ...waits, ...around };
-  const peerList = new PeerList({ ...shared, membership: settings.membership, followsUrls: settings.followsPeerUrls });
+  const peerList = new PeerList({
+    ...shared,
+    membership: settings.membership,
+    followsUrls: settings.followsPeerUrls,
+    urlOverrides: settings.peerUrlOverrides,
+  });
   const rules = new ReconfigurationRules({ settings, machine, peerList, clock });
   const reconfiguration = new Reconfiguration({ ...shared, rules, metrics: environment.metrics });
   const departure = new Departure({ ...shared, peerList, leave: () => leaveForGood(core) });
