@@ -1,11 +1,12 @@
 /** An HTTP CONNECT proxy on a Unix socket. The socket file's permissions are its only access control. */
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { type IncomingHttpHeaders, createServer } from 'node:http';
-import { relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { type DialTarget, type Logger, OperatingError, joinSockets, limitConnections, messageOf } from '@flotilla/base';
+import { type DialTarget, type Logger, joinSockets, limitConnections, messageOf } from '@flotilla/base';
+import { type CleanupHook, registerCleanupHook } from '@flotilla/linux';
 
 export interface ConnectProxyOptions {
   /** An old file at this path is replaced. */
@@ -16,7 +17,7 @@ export interface ConnectProxyOptions {
 }
 
 export interface ConnectProxy {
-  /** The shorter of the socket's two paths: relative to this process's working directory, or absolute. */
+  /** The path to connect to, which may be relative to this process's working directory. */
   readonly socketPath: string;
   close(): Promise<void>;
 }
@@ -24,14 +25,18 @@ export interface ConnectProxy {
 /** The longest socket path that Linux accepts. */
 const pathMaxBytes = 107;
 
-/** @throws OperatingError `PATH_TOO_LONG` */
+/** A path that is too long for a socket, even from the working directory, is replaced by one in a private temporary directory. */
+function placeSocket(wanted: string): { readonly socketPath: string; readonly cleanup?: CleanupHook } {
+  const socketPath = [relative(process.cwd(), wanted), wanted]
+    .sort((a, b) => a.length - b.length)
+    .find((path) => Buffer.byteLength(path) <= pathMaxBytes);
+  if (socketPath !== undefined) return { socketPath };
+  const directory = mkdtempSync('/tmp/flotilla-');
+  return { socketPath: join(directory, basename(wanted)), cleanup: registerCleanupHook('rm -r "$1"', [directory]) };
+}
+
 export async function startConnectProxy({ dial, logger, ...options }: ConnectProxyOptions): Promise<ConnectProxy> {
-  const fromHere = relative(process.cwd(), options.socketPath);
-  const socketPath = fromHere.length < options.socketPath.length ? fromHere : options.socketPath;
-  if (Buffer.byteLength(socketPath) > pathMaxBytes) {
-    const message = `${socketPath} is too long for a socket's name: choose a --state-dir with a shorter path`;
-    throw new OperatingError('PATH_TOO_LONG', message);
-  }
+  const { socketPath, cleanup } = placeSocket(options.socketPath);
   const connections = new Set<Duplex>();
   const track = (socket: Duplex): void => {
     connections.add(socket);
@@ -68,6 +73,7 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
       server.close();
       for (const socket of connections) socket.destroy();
       await closed;
+      await cleanup?.execute();
     },
   };
 }
