@@ -393,8 +393,8 @@ void t.test('a data directory of another cluster is refused, with the way out', 
   place.write('test.yaml', config('separate', 'schedulers: 0\ncontrollers: 0'));
   t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
   t.equal((await place.run('down')).code, 0);
-  // The same cluster with other ports is another one to its members.
-  rmSync(join(place.directory, '.flotilla/test/drawn.json'));
+  // The same cluster with other first ports is another one to its members.
+  for (const file of ['drawn.json', 'first-ports.json']) rmSync(join(place.directory, '.flotilla/test', file));
   const foreign = await place.run('up', '--config', 'test.yaml', '--detach');
   t.equal(foreign.code, 1);
   t.match(foreign.stderr, /^flotilla: brain-1: .*brain-1/);

@@ -92,6 +92,8 @@ export type StoreSpec =
   /** The servers' members, on disk. */
   | {
       readonly type: 'replicated';
+      /** Member name → the peer port that it advertises, wherever it listens now. Default: its present one. */
+      readonly firstPeerPorts?: ReadonlyMap<string, number> | undefined;
       readonly tls: boolean;
       readonly heartbeatIntervalMs: number;
       readonly electionTimeoutMs: number;

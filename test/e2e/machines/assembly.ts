@@ -52,6 +52,15 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
     });
   }
 
+  await t.test("the copy of a server's state is refused", async (t) => {
+    await a.host.sh('mkdir -m 700 /var/lib/copy; cd "$1"; cp -a machine.json origin pki /var/lib/copy', stateDirectory);
+    for (const command of ['init', 'leave']) {
+      const output = await a.host.run(['flotilla', command, '--state-dir', '/var/lib/copy']);
+      t.match(output, { code: 1, stderr: /is a copy of a machine's state/ });
+    }
+    await a.host.sh('rm -r /var/lib/copy');
+  });
+
   await t.test('no file of settings or credentials holds the path of the state directory', async (t) => {
     const search = 'cd "$1"; grep -rlF "$1" machine.json api-servers.json kubeconfig* pki || true';
     for (const { host } of [a, worker]) t.equal(await host.sh(search, stateDirectory), '');

@@ -9,12 +9,13 @@ import { removeMemoryDirectoriesBelow } from '@flotilla/linux';
 import { type AdminClients, SandboxUnavailableError, provided } from '../components/component.ts';
 import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/cluster-config.ts';
 import { localSpec } from '../config/local-spec.ts';
-import { checkPortsFree, drawPorts } from '../config/ports.ts';
+import { checkPortsFree, readFirstPeerPorts, settlePorts } from '../config/ports.ts';
 import { claimRanges } from '../config/ranges.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { loadComponent } from '../plan/catalog.ts';
 import type { ClusterSpec, RuntimeSpec } from '../spec.ts';
+import { disownPods, isCopy, markAsOriginal } from '../state/origin.ts';
 import { readRemovedNodes, removedNodesSignal } from '../state/removed-nodes.ts';
 import {
   type RunningCluster,
@@ -78,9 +79,16 @@ export async function withLocalCluster(
   const config = await prepare(options, state);
   const { ranges, notices, release } = await claimRanges(config, state, options.randomness);
   for (const problem of notices) options.onProgress?.({ type: 'problem', problem });
+  const firstPeerPorts = readFirstPeerPorts(state);
   let runtime: RuntimeSpec = { type: config.runtime === 'process' ? 'process' : 'sandbox' };
   const currentSpec = (): ClusterSpec => ({
-    ...localSpec(config, { stateDirectory: state.root, runtime, ranges, removedNodes: readRemovedNodes(state) }),
+    ...localSpec(config, {
+      stateDirectory: state.root,
+      runtime,
+      ranges,
+      firstPeerPorts,
+      removedNodes: readRemovedNodes(state),
+    }),
     grpcEngine: options.grpcEngine,
   });
   const spec = currentSpec();
@@ -165,11 +173,17 @@ export async function withLocalCluster(
 
 /** Makes sure that the cluster can start, and returns its config with all ports set. */
 async function prepare(options: LocalClusterOptions, state: StateDirectory): Promise<ClusterConfig> {
-  const { configFile, randomness, clock } = options;
+  const { configFile, clock } = options;
   const running = readRunning(state.running);
   if (running) throw new AlreadyUpError(running);
+  if (existsSync(state.machine)) {
+    const text = `${state.root} is the state of a machine of \`init\` or \`join\`, not of a local cluster: choose another --state-dir`;
+    throw new OperatingError('STATE_UNUSABLE', text);
+  }
   prepareStateDirectory(state);
-  const config = await drawPorts(options.config, state.drawn, randomness);
+  const config = await settlePorts(options.config, state, options);
+  if (isCopy(state)) await disownPods(state);
+  markAsOriginal(state);
   checkStoreTls(options, state);
   await checkPortsFree(controlPlanePorts(config), configFile);
   if (config.runtime !== 'process') return config;

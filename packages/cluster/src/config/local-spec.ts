@@ -27,6 +27,8 @@ export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
   readonly runtime: RuntimeSpec;
   /** Default: those of the config, and fixed ones for the rest. */
   readonly ranges?: Ranges;
+  /** See `StoreSpec`. */
+  readonly firstPeerPorts?: ReadonlyMap<string, number>;
   /** Default: none. */
   readonly removedNodes?: readonly string[];
 }
@@ -51,7 +53,7 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Clu
         isRemoved: removedNodes.includes(worker.name),
       })),
     ],
-    store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs },
+    store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs, firstPeerPorts: options.firstPeerPorts },
     authentication: 'certificates',
     apiServer: {
       certSans: [loopback, addressAt(ranges.nodes, gateway), ...apiServices],

@@ -1,24 +1,73 @@
 /**
- * Chooses a number for every port that a config leaves open, only once: the numbers are kept with the cluster's state,
- * because a member's identity contains its peer port. Ports are drawn below the range from which systems take the ports
+ * Chooses a number for every port that a config leaves open. The numbers are kept with the cluster's state, so that
+ * kubeconfigs stay valid, for as long as they are free. Ports are drawn below the range from which systems take the ports
  * of outgoing connections.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:net';
-import { OperatingError, type Randomness, codeOf, isRecord } from '@flotilla/base';
+import { type Clock, OperatingError, type Randomness, codeOf, isRecord, sleep } from '@flotilla/base';
 import { pathText } from '@flotilla/base/schema';
 import { loopback } from '../spec.ts';
-import { replaceFile } from '../state/state-directory.ts';
+import { isCopy } from '../state/origin.ts';
+import { type StateDirectory, replaceFile } from '../state/state-directory.ts';
 import { type ClusterConfig, type PortUse, formerLoadBalancerField, portUses } from './cluster-config.ts';
 
 const firstPort = 20_000;
 const portCount = 12_000;
 
-/** Returns the config with all ports assigned. @param file where the assigned ports are persisted */
-export async function drawPorts(config: ClusterConfig, file: string, randomness: Randomness): Promise<ClusterConfig> {
-  const drawn = readDrawn(file);
+/** The processes of a cluster that was killed a moment ago may still hold its ports. */
+const [releaseTimeoutMs, releasePollMs] = [3_000, 100];
+
+/** Like `drawPorts`, but replaces the drawn ports that another program has taken since, and in a copy all of them. */
+export async function settlePorts(
+  config: ClusterConfig,
+  state: StateDirectory,
+  { clock, randomness }: { readonly clock: Clock; readonly randomness: Randomness },
+): Promise<ClusterConfig> {
+  const kept = await drawPorts(config, state.drawn, randomness);
+  const first = readFirstPeerPorts(state);
+  const hasData = kept.brain.members.some(({ name }) => existsSync(state.brain(name)));
+  for (const { name, peerPort } of kept.brain.members) if (!hasData || !first.has(name)) first.set(name, peerPort);
+  writePorts(state.firstPeerPorts, first);
+  const drawn = [...readPorts(state.drawn).values()];
+  return drawPorts(config, state.drawn, randomness, isCopy(state) ? drawn : await stayTaken(drawn, clock));
+}
+
+/** Member name → the peer port with which it began. Its id and its cluster's are derived from that. */
+export function readFirstPeerPorts(state: StateDirectory): Map<string, number> {
+  return readPorts(state.firstPeerPorts);
+}
+
+async function stayTaken(ports: readonly number[], clock: Clock): Promise<readonly number[]> {
+  const deadlineMs = clock.monotonicMs() + releaseTimeoutMs;
+  for (;;) {
+    const taken = await takenPorts(ports);
+    if (taken.length === 0 || clock.monotonicMs() > deadlineMs) return taken;
+    await sleep(clock, releasePollMs);
+  }
+}
+
+/** Those of the ports that this user can't listen on at 127.0.0.1. */
+export async function takenPorts(ports: readonly number[]): Promise<readonly number[]> {
+  const free = await Promise.all(ports.map(isFree));
+  return ports.filter((_, i) => free[i] === false);
+}
+
+/**
+ * Returns the config with all ports assigned.
+ * @param file where the assigned ports are persisted
+ * @param lost ports of that file to replace
+ */
+export async function drawPorts(
+  config: ClusterConfig,
+  file: string,
+  randomness: Randomness,
+  lost: readonly number[] = [],
+): Promise<ClusterConfig> {
+  const drawn = readPorts(file);
   const taken = new Set([...drawn.values(), ...portUses(config).map(({ port }) => port)]);
-  let changed = false;
+  for (const [key, port] of drawn) if (lost.includes(port)) drawn.delete(key);
+  let changed = lost.length > 0;
   for (const { path, port } of portUses(config)) {
     const key = pathText(path);
     if (port !== 0 || drawn.has(key)) continue;
@@ -27,7 +76,7 @@ export async function drawPorts(config: ClusterConfig, file: string, randomness:
     taken.add(free);
     changed = true;
   }
-  if (changed) replaceFile(file, `${JSON.stringify(Object.fromEntries(drawn), undefined, 2)}\n`, { flush: true });
+  if (changed) writePorts(file, drawn);
   const resolve = (port: number, key: string): number => (port === 0 ? (drawn.get(key) ?? 0) : port);
   return {
     ...config,
@@ -50,8 +99,8 @@ export async function drawPorts(config: ClusterConfig, file: string, randomness:
 
 /** @throws OperatingError `PORT_IN_USE`, naming every port that another program of this machine holds. */
 export async function checkPortsFree(uses: readonly PortUse[], configFile: string): Promise<void> {
-  const free = await Promise.all(uses.map(({ port }) => isFree(port)));
-  const blocked = uses.filter((_, i) => free[i] === false);
+  const taken = await takenPorts(uses.map(({ port }) => port));
+  const blocked = uses.filter(({ port }) => taken.includes(port));
   if (blocked.length === 0) return;
   const problems = blocked.map(
     ({ port, owner, path }) =>
@@ -60,7 +109,11 @@ export async function checkPortsFree(uses: readonly PortUse[], configFile: strin
   throw new OperatingError('PORT_IN_USE', problems.join('\n'));
 }
 
-function readDrawn(file: string): Map<string, number> {
+function writePorts(file: string, ports: ReadonlyMap<string, number>): void {
+  replaceFile(file, `${JSON.stringify(Object.fromEntries(ports), undefined, 2)}\n`, { flush: true });
+}
+
+function readPorts(file: string): Map<string, number> {
   if (!existsSync(file)) return new Map();
   const text = readFileSync(file, 'utf8');
   let content: unknown;

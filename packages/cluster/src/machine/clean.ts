@@ -26,7 +26,7 @@ export const restoreScratch = ({ root }: StateDirectory): string => `${root}.res
 export async function cleanMachine(context: MachineContext, record: MachineRecord): Promise<void> {
   const { state, report } = context;
   const { nodeName, runtime } = record;
-  const { root, kubeconfig, etcdctl, apiServers, running, volumes, machine, generation } = state;
+  const { root, kubeconfig, etcdctl, apiServers, running, volumes, machine, generation, origin } = state;
   const node = state.node(nodeName);
   if (hasNodeRun(state)) {
     await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
@@ -39,7 +39,7 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   for (const directory of [...ownDirectories(state), restoreScratch(state)]) await removeTree(directory);
   await removeImages(context, record);
   // The record goes last: until then the command can be repeated.
-  const files = [kubeconfig, etcdctl, apiServers, generation, running, join(root, '.gitignore'), machine];
+  const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
   for (const file of files) await removeTree(file);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
   for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);

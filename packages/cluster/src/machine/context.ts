@@ -1,6 +1,7 @@
 /** The context of every command on a host, and how it waits. */
 import { type Clock, OperatingError, messageOf, sleep } from '@flotilla/base';
 import { type MachineRecord, readMachineRecord } from '../state/machine-record.ts';
+import { refuseCopyOfHost } from '../state/origin.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 
 export interface MachineContext {
@@ -13,10 +14,13 @@ export interface MachineContext {
   readonly report: (text: string) => void;
 }
 
-/** @throws OperatingError `NOT_A_MACHINE`, and what `readMachineRecord` throws */
+/** @throws OperatingError `NOT_A_MACHINE`, `STATE_COPIED`, and what `readMachineRecord` throws */
 export function requireRecord(state: StateDirectory): MachineRecord {
   const record = readMachineRecord(state);
-  if (record) return record;
+  if (record) {
+    refuseCopyOfHost(state);
+    return record;
+  }
   const text = `this machine is in no cluster: ${state.root} has no machine.json. If it was set up with --state-dir, give that again`;
   throw new OperatingError('NOT_A_MACHINE', text);
 }

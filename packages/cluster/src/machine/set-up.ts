@@ -14,6 +14,7 @@ import { faultTolerance } from '../components/host/membership/voters.ts';
 import { checkPodNetwork } from '../node/pod-network.ts';
 import { nodeCredential } from '../plan/planning.ts';
 import { type MachineRecord, readMachineRecord, writeMachineRecord } from '../state/machine-record.ts';
+import { refuseCopyOfHost } from '../state/origin.ts';
 import { prepareStateDirectory } from '../state/state-directory.ts';
 import { createJoinString } from '../trust/tokens.ts';
 import { type ClusterClients, withClients } from './clients.ts';
@@ -54,6 +55,7 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
   const { state, service } = options;
   preflight.refuse(preflight.privilegeProblems());
   const known = readMachineRecord(state);
+  refuseCopyOfHost(state);
   preflight.refuse([...preflight.toolProblems(), ...service.problems()]);
   if (known?.isComplete === true) await resumeMachine(await resumedRecord(known, request), request, options);
   else await setUp(request, known, options);

@@ -10,6 +10,7 @@ import { hostEnvironment, tuneForKubelet } from '../components/v8-flags.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { runningRecord } from '../assembly/running-record.ts';
 import { type MachineRecord, writeMachineRecord } from '../state/machine-record.ts';
+import { markAsOriginal } from '../state/origin.ts';
 import { etcdctlEnvironment, readRunning, removeRunning, writeRunning } from '../state/running-file.ts';
 import { type StateDirectory, prepareStateDirectory, replaceFile } from '../state/state-directory.ts';
 import { presentAddress } from './addresses.ts';
@@ -33,6 +34,7 @@ export async function runMachine(context: MachineContext): Promise<void> {
   requireRecord(state);
   refuseIfRunning(state);
   prepareStateDirectory(state);
+  markAsOriginal(state);
   const fd = openSync(state.log('supervisor'), 'a', 0o600);
   const logger = createLogger({ component: 'supervisor', level: 'info', fd });
   try {

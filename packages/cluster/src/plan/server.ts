@@ -41,17 +41,22 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
   const member = machine.server?.member;
   if (!member || spec.store.type !== 'replicated') return [];
   const { name, clientPort, peerPort } = member;
-  const peers = spec.machines.flatMap((peer) => {
-    const other = peer.server?.member;
-    return other ? `${other.name}=${memberUrl(spec, peer, other.peerPort)}` : [];
-  });
+  const { firstPeerPorts } = spec.store;
+  const peersAt = (ports?: ReadonlyMap<string, number>): readonly string[] =>
+    spec.machines.flatMap((peer) => {
+      const other = peer.server?.member;
+      return other ? `${other.name}=${memberUrl(spec, peer, ports?.get(other.name) ?? other.peerPort)}` : [];
+    });
+  const peers = peersAt(firstPeerPorts);
+  const moved = peersAt().filter((peer) => !peers.includes(peer));
   const options: MemberOptions = {
     name,
     'data-dir': state.brain(name),
     'listen-client-urls': [memberUrl(spec, machine, clientPort)],
     'advertise-client-urls': [memberUrl(spec, machine, clientPort)],
     'listen-peer-urls': [memberUrl(spec, machine, peerPort)],
-    'initial-advertise-peer-urls': [memberUrl(spec, machine, peerPort)],
+    'initial-advertise-peer-urls': [memberUrl(spec, machine, firstPeerPorts?.get(name) ?? peerPort)],
+    ...(moved.length > 0 && { 'peer-url-overrides': moved.join(',') }),
     'initial-cluster': spec.store.joins ?? peers.join(','),
     'initial-cluster-state': spec.store.joins === undefined ? 'new' : 'existing',
     'initial-cluster-token': `flotilla-${spec.name}`,

@@ -2,11 +2,12 @@ import { existsSync } from 'node:fs';
 import type { Clock } from '@flotilla/base';
 import { removeMemoryDirectoriesBelow, removeTree } from '@flotilla/linux';
 import { endKeptNamespaces } from '@flotilla/runtime';
+import { isCopy } from './origin.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 /** Ends the kept pods of a local cluster that is down, and removes its state, with the files of subordinate ids. */
 export async function destroyState(state: StateDirectory, clock: Clock): Promise<void> {
-  if (existsSync(state.keptNamespaces)) await endKeptNamespaces(state.keptNamespaces, clock);
+  if (existsSync(state.keptNamespaces) && !isCopy(state)) await endKeptNamespaces(state.keptNamespaces, clock);
   await removeMemoryDirectoriesBelow(state.root);
   await removeTree(state.root);
 }

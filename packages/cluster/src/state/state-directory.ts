@@ -13,6 +13,8 @@
  *   logs/<process>.log   the output of a daemon
  *   drawn.json           ports that were drawn for `ports: auto`
  *   ranges.json          the address ranges of the last start
+ *   first-ports.json     the peer ports with which the members began
+ *   origin               tells this directory from a copy of it
  *   egress.json          the API servers' EgressSelectorConfiguration, with the sandbox runtime
  *   egress.sock          the socket that they use for this
  *   resolv.conf          the name servers of pods
@@ -40,6 +42,8 @@ export interface StateDirectory {
   readonly serviceAccountKeys: KeyPairFiles;
   readonly drawn: string;
   readonly ranges: string;
+  readonly firstPeerPorts: string;
+  readonly origin: string;
   readonly egress: string;
   readonly egressSocket: string;
   readonly resolver: string;
@@ -88,6 +92,8 @@ export function stateDirectoryAt(root: string): StateDirectory {
     serviceAccountKeys: { privateKey: join(root, 'pki', 'sa.key'), publicKey: join(root, 'pki', 'sa.pub') },
     drawn: join(root, 'drawn.json'),
     ranges: join(root, 'ranges.json'),
+    firstPeerPorts: join(root, 'first-ports.json'),
+    origin: join(root, 'origin'),
     egress: join(root, 'egress.json'),
     egressSocket: join(root, 'egress.sock'),
     resolver: join(root, 'resolv.conf'),

@@ -1,0 +1,44 @@
+/**
+ * Tells a state directory from its copies. The file `origin` holds its own inode number and the machine's id: a rename
+ * keeps both, while a copy, a restored archive or a move to another file system does not.
+ */
+import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import { removeTree } from '@flotilla/linux';
+import { shellQuote } from './running-file.ts';
+import type { StateDirectory } from './state-directory.ts';
+
+const textOf = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '');
+
+function identityOf(file: string): string {
+  return `${statSync(file, { bigint: true }).ino}@${textOf('/etc/machine-id')}`;
+}
+
+/** False for a directory that was never marked. */
+export function isCopy({ origin }: StateDirectory): boolean {
+  return textOf(origin) !== '' && textOf(origin) !== identityOf(origin);
+}
+
+/** Writes nothing if it is marked already, so a restart needs no free disk space. */
+export function markAsOriginal({ origin }: StateDirectory): void {
+  writeFileSync(origin, '', { flag: 'a', mode: 0o600 });
+  if (textOf(origin) !== identityOf(origin)) writeFileSync(origin, `${identityOf(origin)}\n`);
+}
+
+/** Removes the records by which a copy would adopt or kill the pods of its original. */
+export async function disownPods(state: StateDirectory): Promise<void> {
+  rmSync(state.keptNamespaces, { force: true });
+  const nodes = state.node('');
+  for (const name of existsSync(nodes) ? readdirSync(nodes) : []) await removeTree(join(nodes, name, 'runtime'));
+}
+
+/** Two members with one id could both vote, and an old copy lacks writes that its member has acknowledged. @throws OperatingError `STATE_COPIED` */
+export function refuseCopyOfHost(state: StateDirectory): void {
+  if (!isCopy(state)) return;
+  throw new OperatingError(
+    'STATE_COPIED',
+    `${state.root} is a copy of a machine's state, and two machines with one identity would damage their cluster: remove it, and use \`flotilla join\`. ` +
+      `If it was moved here and the original has not run since, \`rm ${shellQuote(state.origin)}\` accepts it`,
+  );
+}
