@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TLSSocket, connect, createServer } from 'node:tls';
+import { makeCertificate } from '@flotilla/base/certificate';
 import { type CertificateSpec, certificateFiles, ensureClusterCertificates, writeKubeconfig } from '@flotilla/cluster';
 import t from 'tap';
 import { parse } from 'yaml';
@@ -90,9 +91,26 @@ void t.test('they are used again, and made anew only for a reason', async (t) =>
   t.same(await ensure(directory, { specs: otherName }), ['server', 'admin'], 'when the clock has gone back');
 });
 
-void t.test('a CA that other machines trust is kept, whatever the clock says', async (t) => {
+void t.test('the CA and a permanent certificate are valid whatever the clock says', async (t) => {
   const directory = freshDirectory(t);
   await ensure(directory);
+  const permanent = specs.map((spec) => ({ ...spec, isPermanent: spec.id === 'admin' }));
+  t.same(await ensure(directory, { specs: permanent }), ['admin']);
+  for (const nowMs of [Date.now() + 36_500 * dayMs, 0])
+    t.same(await ensure(directory, { specs: permanent, nowMs }), ['server']);
+});
+
+void t.test('a CA that expires is replaced, unless other machines trust it', async (t) => {
+  const directory = freshDirectory(t);
+  const authority = await makeCertificate({
+    subject: { commonName: 'flotilla-ca test' },
+    purpose: { type: 'authority' },
+    notBefore: new Date(0),
+    notAfter: new Date(Date.now() + 3_650 * dayMs),
+  });
+  for (const part of ['certificate', 'key'] as const)
+    writeFileSync(certificateFiles(directory, 'ca')[part], authority[part]);
+  t.same(await ensure(directory), ['server', 'admin']);
   const nowMs = Date.now() + 3_600 * dayMs;
   t.same(await ensure(directory, { nowMs, keepsAuthorities: true }), ['server', 'admin']);
   t.same(await ensure(directory, { nowMs }), ['ca', 'server', 'admin']);

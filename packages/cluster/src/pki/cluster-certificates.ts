@@ -2,17 +2,13 @@
  * The certificates of a cluster: one CA, and each component's serving and client certificates. They are issued at the
  * first start, reused at the next, and reissued after two thirds of their life, and when they are not valid yet, no
  * longer match the spec, or were not signed by the current CA.
+ *
+ * A CA is valid at any time: running processes, pods and users' kubeconfigs hold it, so it could not be replaced unnoticed.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import {
-  type CertificateRequest,
-  type KeyPair,
-  type Purpose,
-  type Subject,
-  makeCertificate,
-} from '@flotilla/base/certificate';
+import { type KeyPair, type Purpose, type Subject, makeCertificate } from '@flotilla/base/certificate';
 import { isUsableCertificate } from '@flotilla/base/usable-certificate';
 import { replaceFile } from '../state/state-directory.ts';
 
@@ -29,6 +25,8 @@ export interface CertificateSpec {
   readonly purpose: Purpose;
   /** The id of the CA that signs it, which is created if needed. Default: `ca`, the cluster's CA. */
   readonly issuer?: string;
+  /** Whether it is valid at any time, instead of for a year. Default: false. */
+  readonly isPermanent?: boolean;
 }
 
 export interface ClusterCertificatesOptions {
@@ -45,13 +43,12 @@ export interface ClusterCertificatesOptions {
 }
 
 const dayMs = 24 * 60 * 60 * 1000;
-const authorityLifeMs = 3650 * dayMs;
 const leafLifeMs = 365 * dayMs;
 export const renewBeforeMs = leafLifeMs / 3;
 /** Clocks of other machines may be behind. */
 const backdateMs = 60 * 60 * 1000;
-/** A CA that is kept must still be valid after a clock that was ahead has been corrected. */
-const authorityBackdateMs = 365 * dayMs;
+/** RFC 5280, section 4.1.2.5, reserves this end for a certificate that does not expire. */
+const always = { notBefore: new Date(0), notAfter: new Date('9999-12-31T23:59:59Z') };
 
 const clusterAuthority = 'ca';
 
@@ -64,10 +61,7 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
   const { directory, clusterName, specs, authorities = [], keepsAuthorities = false, nowMs } = options;
   const made: string[] = [];
   const filesOf = (id: string): CertificateFiles => certificateFiles(directory, id);
-  const validity = (lifeMs: number, earlierMs = backdateMs): Pick<CertificateRequest, 'notBefore' | 'notAfter'> => ({
-    notBefore: new Date(nowMs - earlierMs),
-    notAfter: new Date(nowMs + lifeMs),
-  });
+  const oneYear = { notBefore: new Date(nowMs - backdateMs), notAfter: new Date(nowMs + leafLifeMs) };
   const save = (id: string, pair: KeyPair, { flush } = { flush: false }): KeyPair => {
     // A crash in between leaves a key that does not fit: seen on the next start, and both are made anew.
     replaceFile(filesOf(id).key, pair.key, { flush });
@@ -83,10 +77,10 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
       purpose: { type: 'authority' },
     };
     const present = readPair(filesOf(id));
-    // An authority must outlive whatever it signs now.
+    // A CA must outlive whatever it signs now. Those of earlier versions last ten years.
     if (present && (keepsAuthorities || isUsable(present, spec, { nowMs, forMs: leafLifeMs + renewBeforeMs })))
       return present;
-    const pair = await makeCertificate({ ...spec, ...validity(authorityLifeMs, authorityBackdateMs) });
+    const pair = await makeCertificate({ ...spec, ...always });
     return save(id, pair, { flush: keepsAuthorities });
   };
 
@@ -98,8 +92,9 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
     const authority = await authorityCalled(id);
     for (const spec of specs.filter(({ issuer = clusterAuthority }) => issuer === id)) {
       const present = readPair(filesOf(spec.id));
-      if (present && isUsable(present, spec, { nowMs, forMs: renewBeforeMs, issuer: authority })) continue;
-      save(spec.id, await makeCertificate({ ...spec, ...validity(leafLifeMs) }, authority));
+      const [validity, forMs] = spec.isPermanent ? [always, leafLifeMs] : [oneYear, renewBeforeMs];
+      if (present && isUsable(present, spec, { nowMs, forMs, issuer: authority })) continue;
+      save(spec.id, await makeCertificate({ ...spec, ...validity }, authority));
     }
   }
   return made;

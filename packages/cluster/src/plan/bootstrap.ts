@@ -64,15 +64,18 @@ export function planMemberCertificates(input: PlanInput): readonly Planned<Certi
 export function planCertificates(input: PlanInput): readonly Planned<CertificatesOptions>[] {
   const { spec, state, machine, identities, certificates } = input;
   if (!holdsKeys(input) || spec.authentication !== 'certificates') return [];
+  // Users copy a local cluster's kubeconfig to places where nothing renews it. Its API listens on loopback only.
+  const isPermanent = machine.gateway !== undefined;
+  const clients = identities.map((one) => ({ ...clientCertificate(one), isPermanent: isPermanent && one === admin }));
   const authorities = [
     ...storeAuthority(input, [
       { id: 'apiserver', subject: { commonName: 'kube-apiserver-etcd-client' }, purpose: { type: 'client' } },
-      { id: 'admin', subject: { commonName: 'root' }, purpose: { type: 'client' } },
+      { id: 'admin', subject: { commonName: 'root' }, purpose: { type: 'client' }, isPermanent },
     ]),
     {
       directory: state.pki,
       clusterName: spec.name,
-      specs: [...certificates, ...identities.map(clientCertificate)],
+      specs: [...certificates, ...clients],
       authorities: machine.host ? [kubeletAuthority] : [],
       keepsAuthorities: machine.host !== undefined,
     },
