@@ -25,6 +25,7 @@ type WantedToken = Pick<ServiceAccountTokenProjection, 'audience' | 'expirationS
 
 interface Token {
   readonly text: string;
+  readonly issuedAtMs: number;
   readonly renewAtMs: number;
   readonly expiresAtMs: number;
 }
@@ -39,12 +40,14 @@ const defaultSeconds = 3600;
 export function createPodTokens(options: PodTokensOptions): PodTokens {
   const { clock, logger } = options;
   const tokens = new Map<string, Token>();
+  // After the clock was set back, a token is not valid yet.
+  const dueMs = ({ issuedAtMs, renewAtMs }: Token): number => (clock.wallMs() < issuedAtMs ? -Infinity : renewAtMs);
   return {
     async get(pod, wanted, signal) {
       const key = `${wanted.expirationSeconds ?? defaultSeconds} ${wanted.audience ?? ''}`;
       const known = tokens.get(key);
       const nowMs = clock.wallMs();
-      if (known && nowMs < known.renewAtMs) return known;
+      if (known && nowMs < dueMs(known)) return known;
       try {
         const token = await requestToken(options, { pod, wanted, signal });
         tokens.set(key, token);
@@ -54,11 +57,11 @@ export function createPodTokens(options: PodTokensOptions): PodTokens {
           throw new OperatingError('TOKEN_REFUSED', `failed to fetch token: ${messageOf(error)}`, { cause: error });
         }
         logger.warn('failed to renew a ServiceAccount token', { ...identityOf(pod), reason: messageOf(error) });
-        tokens.set(key, { ...known, renewAtMs: nowMs + retryMs });
+        tokens.set(key, { ...known, issuedAtMs: nowMs, renewAtMs: nowMs + retryMs });
         return known;
       }
     },
-    renewAtMs: () => Math.min(Infinity, ...[...tokens.values()].map(({ renewAtMs }) => renewAtMs)),
+    renewAtMs: () => Math.min(Infinity, ...[...tokens.values()].map(dueMs)),
   };
 }
 
@@ -96,5 +99,5 @@ async function requestToken(
   // The API server may grant a shorter life than was asked for, or a longer one to clients that never read their token again.
   const lifeMs = Math.min(askedMs, expiresAtMs - nowMs);
   const useMs = Math.min(lifeMs * 0.8, longestUseMs) - randomness.next() * Math.min(jitterMaxMs, lifeMs / 10);
-  return { text: token, renewAtMs: nowMs + useMs, expiresAtMs };
+  return { text: token, issuedAtMs: nowMs, renewAtMs: nowMs + useMs, expiresAtMs };
 }

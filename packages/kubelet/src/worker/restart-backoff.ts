@@ -28,8 +28,9 @@ export function createRestartBackoff(): RestartBackoff {
         delays.delete(name);
         return 0;
       }
-      // A wall clock that jumped back must not make a container wait for longer than its delay.
-      return Math.min(entry.delayMs, Math.max(0, finishedAtMs + entry.delayMs - nowMs));
+      // After the clock was set back, the exit may lie years ahead.
+      if (finishedAtMs > nowMs + entry.delayMs) return 0;
+      return Math.max(0, finishedAtMs + entry.delayMs - nowMs);
     },
     delayMs: (name) => delays.get(name)?.delayMs ?? 0,
     restarted(name, nowMs) {

@@ -178,6 +178,7 @@ t.test('restarts wait 0, 10, 20, 40 … 300 s after the end, and anew after ten 
   }
   t.same(waits, [0, 10, 20, 40, 80, 160, 300, 300]);
   t.equal(backoff.waitMs('main', { finishedAtMs: now, nowMs: now + 299_000 }), 1000, 'counted from the end');
+  t.equal(backoff.waitMs('main', { finishedAtMs: now, nowMs: now - 3_600_000 }), 0, 'the clock was set back');
   t.equal(backoff.waitMs('main', { finishedAtMs: now + 601_000, nowMs: now + 601_000 }), 0);
   t.equal(backoff.waitMs('other', { finishedAtMs: now, nowMs: now }), 0);
   t.end();
