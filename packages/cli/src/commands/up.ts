@@ -5,7 +5,6 @@ import {
   type TaskGroup,
   createTaskGroup,
   messageOf,
-  silentLogger,
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
@@ -56,7 +55,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
   const onProgress = (progress: Progress): void =>
     screen.print(`${seconds().padStart(6)} s  ${progressText(progress)}`);
-  const system = { clock: systemClock, randomness: systemRandomness, logger: silentLogger };
+  const system = { clock: systemClock, randomness: systemRandomness };
   const following = createTaskGroup();
   try {
     await withLocalCluster(

@@ -86,7 +86,7 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
   const { env, clock, shared, onProblem, acceptorOf } = context;
   const fd = logFile === undefined ? undefined : openSync(logFile, 'a', 0o600);
   const logger = (level: LogLevel = 'info'): Logger =>
-    fd === undefined ? context.logger : createLogger({ component: name, level, fd });
+    fd === undefined ? context.logger.child({ source: name }) : createLogger({ component: name, level, fd });
   const closing = new AbortController();
   const starting = loadComponent(kind).then(start);
   let started: Started | undefined;

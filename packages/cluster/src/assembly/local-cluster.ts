@@ -2,9 +2,9 @@
  * A cluster on this machine, as `flotilla up` runs it. It is ready when the members and the components have leaders,
  * every component serves, every node is Ready, and a first write was answered. It stays up as long as store and API server serve.
  */
-import { existsSync } from 'node:fs';
+import { closeSync, existsSync, openSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { OperatingError, endAll, unlessAborted } from '@flotilla/base';
+import { OperatingError, createLogger, endAll, unlessAborted } from '@flotilla/base';
 import { removeMemoryDirectoriesBelow } from '@flotilla/linux';
 import { type AdminClients, SandboxUnavailableError, provided } from '../components/component.ts';
 import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/cluster-config.ts';
@@ -30,7 +30,7 @@ import { type Assembly, type AssemblyOptions, assembleCluster, untilStarted } fr
 import { runningRecord } from './running-record.ts';
 
 export interface LocalClusterOptions
-  extends Omit<AssemblyOptions, 'onEvent' | 'onProblem'>, Pick<ClusterSpec, 'grpcEngine'> {
+  extends Omit<AssemblyOptions, 'onEvent' | 'onProblem' | 'logger'>, Pick<ClusterSpec, 'grpcEngine'> {
   readonly config: ClusterConfig;
   /** The config's source, for messages. */
   readonly configFile: string;
@@ -111,7 +111,9 @@ export async function withLocalCluster(
     save();
     if (problem !== undefined) options.onProgress?.({ type: 'problem', problem });
   };
-  const assembly = assembleCluster(spec, { ...options, onEvent, onProblem });
+  const fd = openSync(state.log('supervisor'), 'a', 0o600);
+  const logger = createLogger({ component: 'supervisor', level: 'info', fd });
+  const assembly = assembleCluster(spec, { ...options, logger, onEvent, onProblem });
   const useRuntime = (chosen: RuntimeSpec): void => {
     runtime = chosen;
     assembly.apply(currentSpec());
@@ -167,7 +169,13 @@ export async function withLocalCluster(
     process.off(removedNodesSignal, stopRemovedNodes);
     // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.
     const freeMemory = () => (spec.runtime?.keepPods === true ? undefined : removeMemoryDirectoriesBelow(state.root));
-    await endAll([() => assembly.close(), freeMemory, release, () => removeRunning(state.running)]);
+    await endAll([
+      () => assembly.close(),
+      freeMemory,
+      release,
+      () => removeRunning(state.running),
+      () => closeSync(fd),
+    ]);
   }
 }
 

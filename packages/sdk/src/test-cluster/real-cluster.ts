@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { OperatingError, codeOf, messageOf, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
+import { OperatingError, codeOf, messageOf, systemClock, systemRandomness } from '@flotilla/base';
 import { parseClusterConfig, withLocalCluster } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { untilAccountExists } from './default-account.ts';
@@ -39,7 +39,7 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
   try {
     const configFile = 'the config of the test cluster';
     const config = parseClusterConfig(JSON.stringify(drawConfig(wanted)), configFile);
-    const system = { clock: systemClock, randomness: systemRandomness, logger: silentLogger, env: process.env };
+    const system = { clock: systemClock, randomness: systemRandomness, env: process.env };
     const options = { ...system, config, configFile, stateBase, signal, grpcEngine: 'builtin' } as const;
     await withLocalCluster(options, async ({ state, admin, unready }) => {
       if (unready !== undefined) throw new OperatingError('NOT_READY', unready);
