@@ -140,6 +140,9 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     'service-account-issuer': ['https://kubernetes.default.svc.cluster.local'],
     'service-account-signing-key-file': state.serviceAccountKeys.privateKey,
     'service-account-key-file': [state.serviceAccountKeys.publicKey],
+    // kube-apiserver's defaults let an audit log fill the disk.
+    'audit-log-maxsize': 100,
+    'audit-log-maxbackup': 5,
     ...networkOptions(input),
     ...(machine.host && { ...secureApiServerOptions(state), 'shared-images-dir': state.sharedImages }),
     ...spec.apiServer.options,
