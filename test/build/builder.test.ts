@@ -1,7 +1,7 @@
 /** The builder without RUN: its language, its cache, and that nothing outside the context is read or written. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, renameSync, symlinkSync, utimesSync } from 'node:fs';
+import { readdirSync, renameSync, symlinkSync, existsSync, truncateSync, utimesSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -158,6 +158,17 @@ COPY --parents **/main.go /go/`,
     writeFiles(directory, { 'images/build/scratch-draft-0-0-a/file': '' });
     await pruneBuildCache(library.store);
     t.equal(cached(await build(context)), 0);
+  });
+
+  await t.test('the cache is bounded', async (t) => {
+    const [layer, mount] = [library.store.blobPath('sha256:0'), join(directory, 'images/build/mounts/old')];
+    writeFiles(directory, { 'images/blobs/sha256/0': '', 'images/build/mounts/old/file': '' });
+    await build(newContext({ Dockerfile: 'FROM base\nENV A=1' }));
+    t.strictSame([layer, mount].map(existsSync), [true, true]);
+    truncateSync(layer, 3e9);
+    utimesSync(mount, 1, 1);
+    await build(newContext({ Dockerfile: 'FROM base\nENV A=2' }));
+    t.strictSame([layer, mount].map(existsSync), [false, false]);
   });
 
   await t.test('no symlink of the context leads out of it', async (t) => {

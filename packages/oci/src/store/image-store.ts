@@ -71,7 +71,7 @@ interface Hold {
 export interface ImageStore {
   readonly directory: string;
   list(): readonly ImageRecord[];
-  /** An image may have any number of names. */
+  /** An image may have any number of names. Taking one from another image sweeps the store if it has too much garbage. */
   name(record: ImageRecord): Promise<void>;
   forget(name: string): void;
   /** The whole image, or undefined when something of it is missing. */
@@ -91,6 +91,9 @@ export interface ImageStore {
   /** Garbage-collects everything that no named image and no hold needs. */
   sweep(): Promise<void>;
 }
+
+/** This much of replaced images may stay, as a cache for builds. */
+const maxGarbageBytes = 2e9;
 
 export function openImageStore(directory: string): ImageStore {
   const blobs = join(directory, 'blobs/sha256');
@@ -154,10 +157,37 @@ export function openImageStore(directory: string): ImageStore {
     ),
   ];
 
+  const findGarbage = (): readonly string[] => {
+    const paths = needed();
+    return candidates().filter((path) => !paths.has(path) && !isLivingDraft(join(directory, path)));
+  };
+
+  const bytesOf = (paths: readonly string[]): number =>
+    paths.reduce((sum, path) => {
+      const size = path.startsWith('blobs')
+        ? statSync(join(directory, path), { throwIfNoEntry: false })?.size
+        : readJson(join(directory, path, layerSummary), isSummary)?.bytes;
+      return sum + (size ?? 0);
+    }, 0);
+
+  async function sweep(): Promise<void> {
+    const garbage = findGarbage();
+    const trash = join(directory, `trash-${randomBytes(8).toString('hex')}`);
+    for (const path of garbage) moveInto(join(trash, path), join(directory, path));
+    const after = needed();
+    for (const path of garbage) if (after.has(path)) moveInto(join(directory, path), join(trash, path));
+    const old = readdirSync(directory).filter((name) => name.startsWith('trash-'));
+    for (const name of old) await removeTree(join(directory, name));
+  }
+
   return {
     directory,
     list,
-    name: (record) => writeDurably(namePath(record.name), JSON.stringify(record)),
+    async name(record) {
+      const before = readJson(namePath(record.name), isImageRecord);
+      await writeDurably(namePath(record.name), JSON.stringify(record));
+      if (before && before.manifest !== record.manifest && bytesOf(findGarbage()) > maxGarbageBytes) await sweep();
+    },
     forget: (name) => rmSync(namePath(name), { force: true }),
     read,
     blobPath,
@@ -174,23 +204,8 @@ export function openImageStore(directory: string): ImageStore {
       return () => rmSync(path, { force: true });
     },
     heldImages: () => new Set(readHolds().flatMap(({ image }) => image ?? [])),
-    usedBytes: () =>
-      candidates().reduce((sum, path) => {
-        const size = path.startsWith('blobs')
-          ? statSync(join(directory, path), { throwIfNoEntry: false })?.size
-          : undefined;
-        return sum + (size ?? readJson(join(directory, path, layerSummary), isSummary)?.bytes ?? 0);
-      }, 0),
-    async sweep() {
-      const before = needed();
-      const garbage = candidates().filter((path) => !before.has(path) && !isLivingDraft(join(directory, path)));
-      const trash = join(directory, `trash-${randomBytes(8).toString('hex')}`);
-      for (const path of garbage) moveInto(join(trash, path), join(directory, path));
-      const after = needed();
-      for (const path of garbage) if (after.has(path)) moveInto(join(directory, path), join(trash, path));
-      const old = readdirSync(directory).filter((name) => name.startsWith('trash-'));
-      for (const name of old) await removeTree(join(directory, name));
-    },
+    usedBytes: () => bytesOf(candidates()),
+    sweep,
   };
 }
 

@@ -7,12 +7,13 @@
  *     scratch-draft-…/        the temporary files of one build
  *
  * The layers are blobs of the store. The cache does not hold them: a step whose layer was collected runs again.
+ * Each build removes the entries that none has used for 30 days.
  */
 import { createHash, randomUUID } from 'node:crypto';
-import { createWriteStream, mkdirSync, readdirSync, realpathSync, rmSync } from 'node:fs';
+import { createWriteStream, mkdirSync, readdirSync, realpathSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { isRecord } from '@flotilla/base';
+import { codeOf, isRecord } from '@flotilla/base';
 import { identifyChild, readJson, removeTree } from '@flotilla/linux';
 import { type Descriptor, layerTypes } from '../../format/manifest.ts';
 import { commitDraft, draftPath, hasWriter, isLivingDraft, writeDurably } from '../../store/drafts.ts';
@@ -48,6 +49,9 @@ export interface BuildCache {
 /** Part of every key. Raise it when the same inputs give another layer or listing. */
 const formatVersion = 2;
 
+const parts = ['steps', 'listings', 'mounts'];
+const maxUnusedMs = 30 * 24 * 3_600_000;
+
 export function keyOf(inputs: Iterable<unknown>): string {
   const hash = createHash('sha256').update(String(formatVersion));
   for (const input of inputs) hash.update(`\n${JSON.stringify(input)}`);
@@ -56,8 +60,7 @@ export function keyOf(inputs: Iterable<unknown>): string {
 
 function directoryOf(store: ImageStore): string {
   const directory = join(realpathSync(store.directory), 'build');
-  for (const name of ['steps', 'listings', 'mounts'])
-    mkdirSync(join(directory, name), { recursive: true, mode: 0o700 });
+  for (const name of parts) mkdirSync(join(directory, name), { recursive: true, mode: 0o700 });
   return directory;
 }
 
@@ -78,7 +81,7 @@ export function openBuildCache(store: ImageStore): BuildCache {
     hold,
     newScratch,
     find(key) {
-      const result = readJson(stepPath(key), isStepResult);
+      const result = readJson(markUsed(stepPath(key)), isStepResult);
       if (!result?.layer) return result;
       hold({ blobs: [result.layer.digest] });
       return store.hasBlob(result.layer) ? result : undefined;
@@ -95,18 +98,19 @@ export function openBuildCache(store: ImageStore): BuildCache {
     },
     async listingOf({ digest }) {
       const [archive, path] = [store.blobPath(digest), join(directory, 'listings', `${keyOf([digest])}.json`)];
-      const known = readJson(path, (value): value is ListedEntry[] => Array.isArray(value));
+      const known = readJson(markUsed(path), (value): value is ListedEntry[] => Array.isArray(value));
       if (known) return { archive, entries: known };
       const entries = [];
       for await (const entry of listArchive(archive)) entries.push(entry);
       await writeDurably(path, JSON.stringify(entries));
       return { archive, entries };
     },
-    mountDirectory: (id) => join(directory, 'mounts', keyOf([id])),
+    mountDirectory: (id) => markUsed(join(directory, 'mounts', keyOf([id]))),
     async close() {
       for (const release of releases) release();
       await removeTree(scratch);
       await removeAbandoned(directory, isLivingDraft);
+      await removeUnused(directoryOf(store));
     },
   };
 }
@@ -125,6 +129,25 @@ export async function writeFile(path: string, chunks: AsyncIterable<Buffer>) {
   }
   await pipeline(counted(), createWriteStream(path, { mode: 0o600, highWaterMark: 1 << 20 }));
   return { digest: `sha256:${hash.digest('hex')}`, size };
+}
+
+/** Sets the modification time of an entry, if it exists. Returns its path. */
+function markUsed(path: string): string {
+  try {
+    utimesSync(path, new Date(), new Date());
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT') throw error;
+  }
+  return path;
+}
+
+async function removeUnused(directory: string): Promise<void> {
+  for (const path of parts.flatMap((part) =>
+    readdirSync(join(directory, part)).map((name) => join(directory, part, name)),
+  )) {
+    const usedMs = statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
+    if (Date.now() - usedMs > maxUnusedMs) await removeTree(path);
+  }
 }
 
 /** Removes what killed builds have left. */
