@@ -38,6 +38,9 @@ t.test(
     t.match(await run('ls'), /app:1/, 'it removed none');
     t.equal(await run('rm', 'app:1'), 'removed app:1\n');
     t.notMatch(await run('ls'), /app/);
+    await run('load', archive);
+    t.notMatch(await run('prune'), /removed/);
+    t.match(await run('prune', '--all'), 'removed docker.io/library/app:1');
   },
 );
 

@@ -79,10 +79,15 @@ export function buildImage(flags: ImageFlags, request: BuildRequest, context: Im
   });
 }
 
-/** Returns how much of the layers it has freed. */
-export function pruneImages(flags: ImageFlags): Promise<string> {
-  return withImages(flags, async ({ store }) => {
+/** Removes the unused images without a tag, or with `all` every unused one. Returns how much of the layers it has freed. */
+export function pruneImages(flags: ImageFlags & { readonly all?: boolean }, { report }: ImageContext): Promise<string> {
+  return withImages(flags, async ({ store, list }) => {
     const before = store.usedBytes();
+    const unused = list().filter(({ pinned, repo_tags: tags }) => !pinned && (flags.all === true || tags.length === 0));
+    for (const name of unused.flatMap((image) => [...image.repo_tags, ...image.repo_digests])) {
+      store.forget(name);
+      report(`removed ${name}`);
+    }
     await pruneBuildCache(store);
     return megabytes(Math.max(0, before - store.usedBytes()));
   });

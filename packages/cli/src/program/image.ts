@@ -65,11 +65,11 @@ export function addImageCommands(program: Command, { screen, env, signal }: Prog
       for (const image of images) say(`removed ${image}`);
     });
   withDirectory(group.command('prune'))
-    .description('empty the build cache, and remove the layers that no image needs')
-    .action(async (flags: ImageFlags) => {
-      say(
-        `emptied the build cache, and freed ${await (await import('../commands/image-build.ts')).pruneImages(flags)} of layers`,
-      );
+    .description('empty the build cache, and remove untagged images and the layers that no image needs')
+    .option('-a, --all', 'also remove the tagged images that no container uses')
+    .action(async (flags: ImageFlags & { all?: boolean }) => {
+      const { pruneImages } = await import('../commands/image-build.ts');
+      say(`emptied the build cache, and freed ${await pruneImages(flags, context)} of layers`);
     });
 }
 
