@@ -125,7 +125,7 @@ t.test('the packed package', async (t) => {
             'curl -sf --retry 120 --retry-delay 1 --retry-all-errors 127.0.0.1:8080 && npx flotilla logs deploy/web',
         },
       );
-      t.match(stdout, /pods are plain processes.*only Linux has namespaces.*use a Linux machine\n/);
+      t.match(stdout, /images will not run.*only Linux has namespaces.*flotilla doctor/);
       t.match(stdout, /hello from web-[^]*listening on 8080[^]*cluster single is down/);
     },
   );

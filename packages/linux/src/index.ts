@@ -49,13 +49,16 @@ export { createSocketFactory } from './socket-factory.ts';
 export { hasSystemd, systemctl } from './systemd.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { peerUid } from './tcp-sockets.ts';
-export { missingPackages, toolEnvironment } from './tools.ts';
+export { isInstalled, missingPackages, toolEnvironment } from './tools.ts';
 export { type UnlinkedFile, O_PATH, unlinkedFilesOf } from './unlinked-files.ts';
 export {
   type UserNamespace,
+  hasSubordinateIds,
+  hasSubordinateRanges,
   isRootOfMachine,
   newUserNamespaceArgs,
   subordinateIdsRemedy,
+  usermodCommand,
   userName,
   userNamespaceOf,
 } from './user-namespace.ts';

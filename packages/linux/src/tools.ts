@@ -24,10 +24,13 @@ export function toolEnvironment(): NodeJS.ProcessEnv {
 /** The required packages that are not installed. @param more further programs, each with its package */
 export function missingPackages(more: typeof tools = {}): readonly string[] {
   const wanted = { ...tools, ...more };
-  const missing = Object.keys(wanted).filter(
-    (tool) => !path.split(delimiter).some((bin) => isProgram(join(bin, tool))),
-  );
+  const missing = Object.keys(wanted).filter((tool) => !isInstalled(tool));
   return [...new Set(missing.map((tool) => wanted[tool] ?? tool))];
+}
+
+/** True if the program is on the PATH of `toolEnvironment`. */
+export function isInstalled(program: string): boolean {
+  return path.split(delimiter).some((bin) => isProgram(join(bin, program)));
 }
 
 function isProgram(file: string): boolean {

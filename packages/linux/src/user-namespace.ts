@@ -67,30 +67,27 @@ let mapsSubordinateIds: boolean | undefined;
 /** The `unshare` arguments that create the user namespace. Empty for root. */
 export function newUserNamespaceArgs(): readonly string[] {
   if (process.getuid?.() === 0) return [];
-  mapsSubordinateIds ??= hasSubordinateIds();
-  return ['--user', '--map-root-user', ...(mapsSubordinateIds ? ['--map-auto'] : [])];
+  return ['--user', '--map-root-user', ...(hasSubordinateIds() ? ['--map-auto'] : [])];
 }
 
 /**
  * Only a trial shows whether the range, the uidmap programs and a recent `unshare` (util-linux 2.38) are all present.
  */
-function hasSubordinateIds(): boolean {
+export function hasSubordinateIds(): boolean {
   const args = ['--user', '--map-root-user', '--map-auto', 'true'];
-  return runProgramSync(['unshare', ...args], { env: toolEnvironment() }).code === 0;
+  mapsSubordinateIds ??=
+    process.platform === 'linux' && runProgramSync(['unshare', ...args], { env: toolEnvironment() }).code === 0;
+  return mapsSubordinateIds;
 }
 
 /** Instructions for giving the current user subordinate uids and gids. */
 export function subordinateIdsRemedy(): string {
-  return `install the package uidmap, and give ${userName()} a range in /etc/subuid and /etc/subgid: ${usermodCommand(65_536)}`;
+  return `install the package uidmap, and give ${userName()} a range in /etc/subuid and /etc/subgid: ${usermodCommand()}`;
 }
 
-/**
- * The command that gives the user a range of `count` ids which overlaps no other user's. It replaces the present range,
- * because only the first one is mapped, and keeps its start if it can, so that files keep their owners.
- */
-function usermodCommand(count: number): string {
+function subordinateRanges() {
   const user = userName();
-  const ranges = ['subuid', 'subgid'].flatMap((kind) => {
+  return ['subuid', 'subgid'].flatMap((kind) => {
     const lines = existsSync(`/etc/${kind}`) ? readFileSync(`/etc/${kind}`, 'utf8') : '';
     return [...lines.matchAll(/^(.+):(\d+):(\d+)$/gm)].map(([, owner, first, size]) => ({
       kind,
@@ -99,6 +96,19 @@ function usermodCommand(count: number): string {
       end: Number(first) + Number(size),
     }));
   });
+}
+
+/** True if both /etc/subuid and /etc/subgid list the current user. */
+export function hasSubordinateRanges(): boolean {
+  return new Set(subordinateRanges().flatMap(({ kind, isOwn }) => (isOwn ? kind : []))).size === 2;
+}
+
+/**
+ * The command that gives the user a range of `count` ids which overlaps no other user's. It replaces the present range,
+ * because only the first one is mapped, and keeps its start if it can, so that files keep their owners.
+ */
+export function usermodCommand(count = 65_536): string {
+  const [user, ranges] = [userName(), subordinateRanges()];
   const own = ranges.filter(({ isOwn }) => isOwn);
   const isFree = (first: number): boolean =>
     ranges.every((range) => range.isOwn || range.end <= first || range.first >= first + count);

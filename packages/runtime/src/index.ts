@@ -6,7 +6,14 @@ export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespa
 export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';
 export { createStepRunner } from './sandbox/step-runner.ts';
 export { endStandaloneSandbox, openStandaloneSandbox } from './sandbox/standalone.ts';
-export { remedyFor, type SandboxUnavailable, tryClusterNamespaces, trySandbox } from './sandbox/trial.ts';
+export {
+  missingSysctls,
+  readSetting,
+  remedyFor,
+  type SandboxUnavailable,
+  tryClusterNamespaces,
+  trySandbox,
+} from './sandbox/trial.ts';
 export {
   createNodeNetworks,
   type NodeNetworksOptions,

@@ -12,12 +12,12 @@ t.test(
     const env = { TMPDIR: '/nonexistent' };
     const cluster = await startCluster(t, { processes: 'one', brains: 1, apiServers: 1, kubelets: 1, env });
 
-    const sentence = /pods are plain processes .* a sandbox did not start .* To have one, (.+)/;
+    const sentence = /images will not run, .* a sandbox did not start .* `flotilla doctor` shows what to do/;
     const { stdout } = await runCommand(process.execPath, [flotillaCommand, 'status'], { cwd: cluster.directory });
-    const [said = 'no sentence', remedy] = sentence.exec(stdout) ?? [];
-    t.ok(remedy, stdout);
+    const [said = 'no sentence'] = sentence.exec(stdout) ?? [];
+    t.match(stdout, sentence);
     await until('up has said the same', () => cluster.printed().includes(said));
     const nodes = await cluster.kubectl('get', 'nodes', '-o', 'wide');
-    t.match(nodes.stdout, `process://0.1.0 (for a sandbox, ${remedy})\n`);
+    t.match(nodes.stdout, /process:\/\/0\.1\.0 \(for a sandbox, .+\)\n/);
   },
 );

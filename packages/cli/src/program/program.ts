@@ -109,6 +109,10 @@ function addLocalCommands(program: Command, { screen, env, signal }: ProgramCont
       const { runDestroy } = await import('../commands/destroy.ts');
       screen.write(`cluster ${await runDestroy({ ...flags, name })} is destroyed\n`);
     });
+  program
+    .command('doctor')
+    .description('check what this machine allows, and show how to fix what it lacks')
+    .action(async () => (await import('../commands/doctor.ts')).runDoctor({ screen, env, signal }));
 }
 
 function addStatusCommand(program: Command, { screen, env, signal }: ProgramContext): void {

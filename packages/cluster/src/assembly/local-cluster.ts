@@ -227,7 +227,7 @@ interface RuntimeChoice extends Pick<LocalClusterOptions, 'config' | 'configFile
   readonly useRuntime: (runtime: RuntimeSpec) => void;
 }
 
-const plainPods = 'pods are plain processes that share this machine’s ports and files';
+const plainPods = 'images will not run, and pods are plain processes that share this machine’s ports and files';
 const sandboxedPods = 'pods have a network, files and processes of their own';
 
 /**
@@ -251,6 +251,6 @@ async function chooseRuntime(assembly: Assembly, { config, configFile, useRuntim
     useRuntime({ type: 'process', advice: `for a sandbox, ${error.remedy}` });
     const host =
       config.network.hostPorts.length > 0 ? ', and reach it as localhost, not as host.flotilla.internal' : '';
-    return `${plainPods}${host}: a sandbox did not start (${error.reason}). To have one, ${error.remedy}`;
+    return `${plainPods}${host}, because a sandbox did not start (${error.reason}): \`flotilla doctor\` shows what to do`;
   }
 }

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { assert, endAfter, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
-import { toolEnvironment } from '@flotilla/linux';
+import { isInstalled } from '@flotilla/linux';
 import { type ProviderChild, startChild } from './child.ts';
 import type { GatewayNamespace, Provider, ProviderContext } from './provider.ts';
 
@@ -79,8 +79,7 @@ export const startPasta: Provider = async (context) => {
 
 async function startHelper(context: ProviderContext, program: string, args: readonly string[]): Promise<ProviderChild> {
   const { gateway, internal, limits } = context;
-  const directories = (toolEnvironment()['PATH'] ?? '').split(':');
-  if (!directories.some((directory) => existsSync(join(directory, program)))) throw new Error('it is not installed');
+  if (!isInstalled(program)) throw new Error('it is not installed');
   const ranges = [...internal, link.cidr].join(', ');
   const script = program === 'pasta' ? `${rules}\n${pastaRules}` : rules;
   await gateway.run(script, [link.address, link.router, ranges, String(limits.connections), String(limits.udpFlows)]);

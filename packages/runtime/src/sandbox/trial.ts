@@ -112,7 +112,7 @@ async function runTrue(containers: RuntimeService, directory: string): Promise<v
 /** Reads a sysctl by its path below /proc/sys. Returns undefined if it does not exist. */
 export type ReadSetting = (path: string) => string | undefined;
 
-const readSetting: ReadSetting = (path) => {
+export const readSetting: ReadSetting = (path) => {
   try {
     return readFileSync(join('/proc/sys', path), 'utf8').trim();
   } catch {
@@ -128,10 +128,15 @@ const forbidding = [
   ['user/max_user_namespaces', '0', 'user.max_user_namespaces=10000'],
 ] as const;
 
+/** The sysctl assignments that this machine needs for user namespaces. */
+export function missingSysctls(read: ReadSetting): readonly string[] {
+  return forbidding.flatMap(([path, value, assignment]) => (read(path) === value ? assignment : []));
+}
+
 /** Returns the remedy for a failed trial pod, based on the sysctls that are known to forbid user namespaces. */
 export function remedyFor(read: ReadSetting): string {
-  const found = forbidding.find(([path, value]) => read(path) === value);
-  if (found) return `run: sudo sysctl -w ${found[2]}`;
+  const missing = missingSysctls(read);
+  if (missing.length > 0) return `run: sudo sysctl -w ${missing.join(' ')}`;
   return (
     'if this is a container, start it with ' +
     '--security-opt seccomp=unconfined --security-opt apparmor=unconfined --security-opt systempaths=unconfined'

@@ -1,0 +1,52 @@
+/** `flotilla doctor`, for an ordinary user, on this machine and on imitations of others. */
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import t from 'tap';
+import { hostsMissing } from '../../hosts/hosts.ts';
+import { flotillaCommand, runCommand } from '../support/cluster.ts';
+import { unprivilegedUser } from '../support/unprivileged.ts';
+
+const user = unprivilegedUser(flotillaCommand);
+const env = { PATH: process.env['PATH'] };
+const doctor = [flotillaCommand, 'doctor'];
+
+t.test('it tries the sandbox and the proxy, and shows no password', whereAllowed, async (t) => {
+  const { code, stdout } = await runCommand(process.execPath, doctor, {
+    ...user,
+    env: { ...env, HTTPS_PROXY: 'http://ann:sesame@127.0.0.1:1' },
+  });
+  t.equal(code, 0);
+  t.match(
+    stdout,
+    /^ok +user namespaces[^]*! +proxy: .*127\.0\.0\.1:1\n +Images can't be pulled[^]*Images run on this machine/,
+  );
+  t.notMatch(stdout, 'sesame');
+});
+
+t.test('on stock Ubuntu it lists all steps at once', { skip: hostsMissing() }, async (t) => {
+  const ubuntu = `
+    boot=$(cat /proc/sys/kernel/random/boot_id)
+    mount -t tmpfs none /proc/sys/kernel && cd /proc/sys/kernel && mkdir random
+    echo $boot >random/boot_id; echo 32768 | tee pid_max >threads-max
+    echo 1 >apparmor_restrict_unprivileged_userns
+    mount --bind /bin/false /usr/bin/unshare
+    for tool in $(which newuidmap slirp4netns pasta); do mount --bind /dev/null $tool; done
+    exec setpriv --reuid 4321 --regid 4321 --clear-groups "$@"`;
+  const { code, stdout, stderr } = await runCommand(
+    'unshare',
+    ['--mount', 'sh', '-ec', ubuntu, 'sh', process.execPath, ...doctor],
+    { env },
+  );
+  t.match({ code, stderr }, { code: 1, stderr: 'images will not run' });
+  t.match(
+    stdout,
+    /sysctl -w kernel\.apparmor_restrict_unprivileged_userns=0[^]*install uidmap\n.*usermod[^]*install slirp4netns/,
+  );
+});
+
+t.test('on macOS it shows the way to a VM', async (t) => {
+  const asMac = '--import=data:text/javascript,Object.defineProperty(process,"platform",{value:"darwin"})';
+  t.match(await runCommand(process.execPath, [asMac, ...doctor], { ...user, env }), {
+    code: 1,
+    stdout: /Images do not run.*\n +brew install lima/,
+  });
+});
