@@ -50,6 +50,7 @@ export { hasSystemd, systemctl } from './systemd.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { peerUid } from './tcp-sockets.ts';
 export { isInstalled, missingPackages, toolEnvironment } from './tools.ts';
+export { type ArchiveOptions, mayHaveFiles, packTree, unpackTree } from './tree-archive.ts';
 export { type UnlinkedFile, O_PATH, unlinkedFilesOf } from './unlinked-files.ts';
 export {
   type UserNamespace,

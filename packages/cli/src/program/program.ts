@@ -22,6 +22,7 @@ import { addImageCommands } from './image.ts';
 import { addMachineCommands } from './machine.ts';
 import { addSchedulingCommands } from './scheduling.ts';
 import { addTokenCommands } from './token.ts';
+import { addVolumeCommands } from './volume.ts';
 import { tellParent, upDetached } from '../commands/up-detached.ts';
 
 export function createProgram(context: ProgramContext): Command {
@@ -35,6 +36,7 @@ export function createProgram(context: ProgramContext): Command {
     .showHelpAfterError('(use --help for usage)');
   program.commandsGroup('A local cluster:');
   addLocalCommands(program, context);
+  addVolumeCommands(program, context);
   program.commandsGroup('A cluster of several machines (as root):');
   addMachineCommands(program, context);
   addTokenCommands(program, context);

@@ -11,7 +11,7 @@ import { tellParent } from '../commands/up-detached.ts';
 const debounceMs = 500;
 
 /** When one of these is cut short, that must not look like a success. */
-const mustFinish = ['image', 'compose', 'clusters'];
+const mustFinish = ['image', 'volume', 'compose', 'clusters'];
 
 /** @returns the exit code */
 export async function runProgram(argv: readonly string[]): Promise<number> {

@@ -1,4 +1,4 @@
-/** `@flotilla/cluster/maintenance`: status, snapshots, backup, disaster recovery and `destroy`. `init` and `join` do not load it. */
+/** `@flotilla/cluster/maintenance`: status, snapshots, backup, disaster recovery, volumes and `destroy`. `init` and `join` do not load it. */
 export { listSnapshots } from '../backup/snapshot-files.ts';
 export { changeSchedule } from '../backup/snapshots.ts';
 export { faultTolerance } from '../components/host/membership/voters.ts';
@@ -7,3 +7,4 @@ export { requireMember, takeBackup, takeSnapshot } from './backup.ts';
 export { recoverCluster } from './recover.ts';
 export { restoreCluster } from './restore.ts';
 export { type ClusterStatus, clusterStatus, machineStatus } from './status.ts';
+export { type VolumeTransfer, exportVolume, importVolume } from './volume-archives.ts';
