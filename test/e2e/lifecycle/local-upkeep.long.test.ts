@@ -1,6 +1,6 @@
 /** The upkeep that a local cluster shares with one of machines: certificates that renew while it runs, and `node remove`. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { eventually } from '../machines/machines.ts';
@@ -53,17 +53,29 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await sh('flotilla node remove node-2');
   });
 
-  await t.test('works a year later, and has restarted no pod', async (t) => {
+  await t.test('works eleven years later, and has restarted no pod', async (t) => {
     await runPod('old');
     const log = await sh('flotilla logs old');
     const file = host.path('/var/lib/root/.flotilla/upkeep/nodes/node-1/pki/kubelet-server-current.pem');
     const servingCertificate = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
     await until('the kubelet has requested its serving certificate', () => servingCertificate() !== '');
     const before = servingCertificate();
-    host.shiftClock(366 * 86_400);
+    await sh('cp $KUBECONFIG copied');
+    host.shiftClock(11 * 366 * 86_400);
     await until('the kubelet has a new serving certificate', () => servingCertificate() !== before);
     await eventually('logs are served again', async () => (await sh('flotilla logs old')) === log);
     await runPod('new');
+    t.match(await sh('flotilla status'), /leader/);
+    t.match(await sh('flotilla get nodes --kubeconfig copied'), /node-1/);
+  });
+
+  await t.test('works after the clock was set back to before its creation', fullSizeOnly, async (t) => {
+    host.shiftClock(-20 * 366 * 86_400);
+    const token = 'cat $(find -L .flotilla/upkeep/nodes/node-1/pods -name token | head -1)';
+    const asPod = `curl -skf -H "Authorization: Bearer $(${token})" "$(grep -o 'https://[^"]*' copied)/api"`;
+    await eventually('logs are served again', async () => (await sh('flotilla logs old --kubeconfig copied')) !== '');
+    await eventually("a pod's token is valid again", async () => (await sh(asPod)) !== '');
+    await runPod('earlier');
     t.match(await sh('flotilla status'), /leader/);
   });
 });

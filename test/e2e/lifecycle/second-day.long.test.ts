@@ -58,8 +58,11 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     if (code !== 0) throw new Error(`flotilla ${line}: ${stderr}`);
     return stdout;
   };
-  const untilStart = (count: number): Promise<void> =>
-    until(`the volume has seen ${count} starts`, async () => (await run('logs db --tail 1')).stdout === `${count}\n`);
+  const untilStart = (count: number, cwd = project): Promise<void> =>
+    until(
+      `the volume has seen ${count} starts`,
+      async () => (await run('logs db --tail 1', { cwd })).stdout === `${count}\n`,
+    );
   t.teardown(async () => {
     await run('down');
     rmSync(home, { recursive: true, force: true });
@@ -69,19 +72,23 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
   await until('pods are admitted', async () => (await run('apply -f -', { input: database })).code === 0);
   await untilStart(1);
 
-  await t.test('a copy of the state is not the cluster that runs', async (t) => {
-    const copy = join(home, 'copy');
-    const script = 'mkdir -p "$0/.flotilla/single" && cp .flotilla/single/running.json "$0/.flotilla/single"';
-    await runCommand('sh', ['-c', script, copy], { ...user, cwd: project });
-    t.match(await run('down', { cwd: copy }), { code: 1, stderr: /no cluster is up/ });
+  await t.test('a copy of the state runs beside its original, on volumes of its own', async (t) => {
+    const cwd = join(home, 'copy');
+    await runCommand('unshare', ['--map-root-user', '--map-auto', 'cp', '-a', project, cwd], user);
+    t.teardown(() => run('down', { cwd }));
+    t.match(await run('down', { cwd }), { code: 1, stderr: /no cluster is up/ });
+    t.match(await run('up --detach', { cwd }), { code: 0, stderr: /^$/ });
+    await untilStart(2, cwd);
+    t.equal((await run('destroy --yes', { cwd })).code, 0);
+    t.equal(await flotilla('logs db'), '1\n', "the original's pod was not restarted");
   });
 
   await t.test('it starts with a left-over webhook, in a project that was moved', async (t) => {
     await flotilla('apply -f -', webhookFor('services, configmaps, namespaces'));
     await flotilla('delete service kube-dns -n kube-system');
     await flotilla('down');
-    renameSync(project, join(home, 'new'));
-    project = join(home, 'new');
+    project = join(home, `Ann's "new", a:b ü船 \\n ${'long'.repeat(30)}`);
+    renameSync(join(home, 'old'), project);
     const stuck = /! the Service kube-dns can't be written: .*left-over\.example\.test/;
     t.match(await flotilla('up --detach'), stuck);
     t.match(await flotilla('status'), stuck);
@@ -91,6 +98,17 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     await flotilla('delete validatingwebhookconfiguration left-over');
     await until('nothing is stuck', async () => !stuck.test(await flotilla('status')));
     t.match(await flotilla('get service kube-dns -n kube-system'), /kube-dns/);
+  });
+
+  await t.test('a volume is exported and imported with its owners', async (t) => {
+    t.match(await run('volume export data -o data.tgz'), { code: 0, stderr: /pod db uses the claim/ });
+    t.match(await run('volume import data data.tgz --replace'), { code: 1, stderr: /is used by pod db/ });
+    await flotilla('apply -f -', database.split('---')[0]?.replace('name: data', 'name: restored'));
+    await flotilla('volume import restored data.tgz');
+    t.match(await run('volume import restored data.tgz'), { code: 1, stderr: /has files: --replace/ });
+    t.match(await run('volume import restored - --replace', { input: 'no archive' }), { code: 1 });
+    const listing = await runCommand('tar', ['-tv'], { input: await flotilla('volume export restored') });
+    t.match(listing.stdout, /drwx------ 999\/999 .* \.\/db\/\n.* 999\/999 +12 .*starts/);
   });
 
   await t.test('it stays up with a webhook that refuses every write', fullSizeOnly, async (t) => {
