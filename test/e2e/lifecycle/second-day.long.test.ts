@@ -90,7 +90,12 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     project = join(home, `Ann's "new", a:b ü船 \\n ${'long'.repeat(30)}`);
     renameSync(join(home, 'old'), project);
     const stuck = /! the Service kube-dns can't be written: .*left-over\.example\.test/;
-    t.match(await flotilla('up --detach'), stuck);
+    writeFileSync(join(project, 'map.yaml'), '{ apiVersion: v1, kind: ConfigMap, metadata: { name: a } }');
+    t.match(await run('up --detach --apply map.yaml'), {
+      code: 1,
+      stdout: stuck,
+      stderr: /is up, but applying map\.yaml failed/,
+    });
     t.match(await flotilla('status'), stuck);
     await untilStart(2);
     t.notOk(existsSync(join(home, 'old')));

@@ -14,6 +14,7 @@ import {
   type Progress,
   loadClusterConfig,
   tuneForSupervisor,
+  shellQuote,
   withLocalCluster,
   type ClusterConfig,
 } from '@flotilla/cluster';
@@ -35,8 +36,8 @@ export interface UpCommandOptions {
   readonly screen: Screen;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly signal: AbortSignal;
-  /** Called when the cluster is ready and the user knows what to type. */
-  readonly onReady: () => void;
+  /** Called when the cluster is ready and the user knows what to type. `failure` says why `apply` was rejected. */
+  readonly onReady: (failure?: string) => void;
 }
 
 /** The live view has room for few addresses; `flotilla url` shows the others. */
@@ -77,8 +78,11 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
           screen.print(`Warning: ${config.initialObjects}: ${messageOf(error)}`),
         );
-        await applyTo(cluster, manifests, { tell: screen.print });
-        await show({ ...cluster, name: config.name, greeting }, { ...options, screen, following });
+        const failure = await applyTo(cluster, manifests, { tell: screen.print }).then(
+          () => undefined,
+          (error: unknown) => `the cluster is up, but applying ${apply} failed: ${messageOf(error)}`,
+        );
+        await show({ ...cluster, name: config.name, greeting, failure }, { ...options, screen, following });
       },
     );
   } catch (error) {
@@ -128,6 +132,7 @@ async function applyTo(
 interface ShownCluster extends LocalCluster {
   readonly name: string;
   readonly greeting: string;
+  readonly failure: string | undefined;
 }
 
 interface ShowOptions extends Omit<UpCommandOptions, 'screen'> {
@@ -147,13 +152,15 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   const proxy = await startDashboardProxy(state.kubeconfig);
   const dashboard = `Dashboard: ${proxy.link}`;
   screen.print(['', greeting, '', ...steps, '', dashboard, logs].join('\n'));
-  options.onReady();
+  const warnings = cluster.failure === undefined || isDetached(options.env) ? [] : [`! ${cluster.failure}`];
+  for (const warning of warnings) screen.print(warning);
+  options.onReady(cluster.failure);
   saveCodeCache();
   const { runLiveView } = await import('../view/live-view.ts');
   if (processes().some(({ component, pid }) => component === 'apiserver' && pid !== process.pid)) tuneForSupervisor();
   const frame = () => ({
     cluster: name,
-    footer: [...urls().slice(0, maxUrlsInSight), dashboard, `${logs}. In another terminal:`, ...steps],
+    footer: [...warnings, ...urls().slice(0, maxUrlsInSight), dashboard, `${logs}. In another terminal:`, ...steps],
   });
   await runLiveView({ admin, screen, frame, processes, clock: systemClock, signal }).finally(proxy.close);
 }
@@ -163,7 +170,10 @@ function nextSteps({ name, state }: ShownCluster, { stateDir, env, apply }: Show
   const flags = flagsToChoose({ cluster: name, stateDir, env });
   const get = `get ${apply === undefined ? 'nodes' : 'pods'}`;
   return [
-    `export KUBECONFIG=${pathWord(state.kubeconfig, '$PWD/')}`,
+    // $KUBECONFIG is a list that colons separate.
+    state.kubeconfig.includes(':')
+      ? `kubectl() { command kubectl --kubeconfig ${shellQuote(state.kubeconfig)} "$@"; }`
+      : `export KUBECONFIG=${pathWord(state.kubeconfig, '$PWD/')}`,
     `kubectl ${get}    # or: ${ownCommand} ${get}${flags}`,
     ...(apply === undefined ? [`${ownCommand} example | ${ownCommand} apply -f -${flags}    # runs a web server`] : []),
     `. ${pathWord(state.etcdctl)} && etcdctl endpoint status -w table`,

@@ -93,7 +93,8 @@ function addLocalCommands(program: Command, { screen, env, signal }: ProgramCont
       async (flags: { stateDir: string; config: string; apply?: string; registries?: string; detach?: boolean }) => {
         const { stateDir, config: configFile, apply, registries } = flags;
         if (flags.detach === true) return upDetached({ configFile, stateDir, apply, registries, write: screen.write });
-        const onReady = (): void => void tellParent({ type: 'ready' });
+        const onReady = (message?: string): void =>
+          void tellParent(message === undefined ? { type: 'ready' } : { type: 'failed', message });
         const { runUp } = await import('../commands/up.ts');
         return runUp({ configFile, stateDir, apply, registries, screen, env, signal, onReady });
       },
