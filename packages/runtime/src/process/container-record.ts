@@ -4,7 +4,7 @@
  * in the process's environment identifies it.
  */
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { isRecord } from '@flotilla/base';
 import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
 import { type ProcessIdentity, openMemoryDirectory, readJson, writeJson } from '@flotilla/linux';
@@ -58,7 +58,7 @@ export interface RecordStore<T extends { readonly id: string }> {
   readAll(): { readonly records: readonly T[]; readonly damaged: readonly string[] };
 }
 
-export function openRecordStore<T extends { readonly id: string }>(
+function openRecordStore<T extends { readonly id: string }>(
   directory: string,
   accept: (value: unknown) => value is T,
 ): RecordStore<T> {
@@ -78,6 +78,23 @@ export function openRecordStore<T extends { readonly id: string }>(
         else damaged.push(id);
       }
       return { records, damaged };
+    },
+  };
+}
+
+/** On disk the log directory is relative, so that the logs of exited containers move with the kubelet's root directory. */
+export function openSandboxStore(directory: string): RecordStore<SandboxRecord> {
+  const disk = openRecordStore(directory, isSandboxRecord);
+  const convert = (record: SandboxRecord, toPath: typeof relative): SandboxRecord => ({
+    ...record,
+    config: { ...record.config, log_directory: toPath(directory, record.config.log_directory) },
+  });
+  return {
+    directoryOf: disk.directoryOf,
+    write: (record) => disk.write(convert(record, relative)),
+    readAll() {
+      const { records, damaged } = disk.readAll();
+      return { records: records.map((record) => convert(record, resolve)), damaged };
     },
   };
 }
@@ -141,6 +158,6 @@ function isContainerRecord(value: unknown): value is ContainerRecord {
   );
 }
 
-export function isSandboxRecord(value: unknown): value is SandboxRecord {
+function isSandboxRecord(value: unknown): value is SandboxRecord {
   return isRecord(value) && typeof value['address'] === 'string' && isRecord(value['config']);
 }

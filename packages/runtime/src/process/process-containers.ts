@@ -50,9 +50,8 @@ import { LogClient } from '../stdio/log-client.ts';
 import { PipePool } from '../stdio/pipes.ts';
 import { ContainerProcess } from './container-process.ts';
 import {
-  isSandboxRecord,
   openContainerStore,
-  openRecordStore,
+  openSandboxStore,
   type ContainerRecord,
   type ContainerStore,
   type RecordStore,
@@ -104,7 +103,7 @@ export class ProcessContainers implements RuntimeService {
     this.#options = options;
     this.#runtimeId = readOrDrawId(join(options.directory, 'runtime.json'));
     this.#stdio = { pipes: new PipePool(), logs: new LogClient(options), limits: defaultLogLimits };
-    this.#sandboxStore = openRecordStore(join(options.directory, 'sandboxes'), isSandboxRecord);
+    this.#sandboxStore = openSandboxStore(join(options.directory, 'sandboxes'));
     this.#containerStore = openContainerStore(join(options.directory, 'containers'));
     this.#limits = pollLimits(options);
     this.#restoreSandboxes();
