@@ -1,6 +1,8 @@
 /** The default cluster of an ordinary user comes back: after a webhook was left over, and after its project was moved or copied. */
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -71,10 +73,15 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
   await flotilla('up --detach');
   await until('pods are admitted', async () => (await run('apply -f -', { input: database })).code === 0);
   await untilStart(1);
+  const running = readFileSync(join(project, '.flotilla/single/running.json'), 'utf8');
+  const { pid, server } = JSON.parse(running) as { readonly pid: number; readonly server: string };
 
   await t.test('a copy of the state runs beside its original, on volumes of its own', async (t) => {
     const cwd = join(home, 'copy');
+    // The store must not change while it is copied.
+    process.kill(pid, 'SIGSTOP');
     await runCommand('unshare', ['--map-root-user', '--map-auto', 'cp', '-a', project, cwd], user);
+    process.kill(pid, 'SIGCONT');
     t.teardown(() => run('down', { cwd }));
     t.match(await run('down', { cwd }), { code: 1, stderr: /no cluster is up/ });
     t.match(await run('up --detach', { cwd }), { code: 0, stderr: /^$/ });
@@ -83,12 +90,15 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     t.equal(await flotilla('logs db'), '1\n', "the original's pod was not restarted");
   });
 
-  await t.test('it starts with a left-over webhook, in a project that was moved', async (t) => {
+  await t.test('it starts with a left-over webhook and a taken port, in a project that was moved', async (t) => {
     await flotilla('apply -f -', webhookFor('services, configmaps, namespaces'));
     await flotilla('delete service kube-dns -n kube-system');
     await flotilla('down');
     project = join(home, `Ann's "new", a:b ü船 \\n ${'long'.repeat(30)}`);
     renameSync(join(home, 'old'), project);
+    const squatter = createServer().listen(Number(new URL(server).port), '127.0.0.1');
+    t.teardown(() => void squatter.close());
+    await once(squatter, 'listening');
     const stuck = /! the Service kube-dns can't be written: .*left-over\.example\.test/;
     writeFileSync(join(project, 'map.yaml'), '{ apiVersion: v1, kind: ConfigMap, metadata: { name: a } }');
     t.match(await run('up --detach --apply map.yaml'), {
