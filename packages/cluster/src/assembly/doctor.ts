@@ -137,12 +137,14 @@ function cgroups(namespaces: OwnedNamespaces | undefined): Finding {
   const cgroup = namespaces?.cgroup ?? delegatedCgroup();
   const missing = ['cpu', 'memory', 'pids'].filter((one) => !controllersOf(cgroup).includes(one));
   if (missing.length === 0) return { found: 'cpu, memory and pids are delegated' };
-  const costs = missing.map((one) =>
-    one === 'cpu' ? 'CPU limits are not enforced.' : `Limits on ${one} are only polled.`,
-  );
+  const polled = missing.filter((one) => one !== 'cpu');
+  const cost = [
+    ...(missing.includes('cpu') ? ['CPU limits are not enforced.'] : []),
+    ...(polled.length > 0 ? [`Limits on ${polled.join(' and ')} are polled, so a pod can exceed them briefly.`] : []),
+  ].join(' ');
   const found = `not delegated to you: ${missing.join(', ')}`;
   if (!hasSystemd())
-    return lacking(found, costs.join(' '), [
+    return lacking(found, cost, [
       'sudo flotilla up    # without systemd only root has them; a container needs --privileged',
     ]);
   const dropIns = '/etc/systemd/system/user@.service.d';
@@ -153,7 +155,7 @@ function cgroups(namespaces: OwnedNamespaces | undefined): Finding {
           `sudo mkdir -p ${dropIns}`,
           `printf '[Service]\\nDelegate=cpu memory pids\\n' | sudo tee ${dropIns}/delegate.conf    # then reboot`,
         ];
-  return lacking(found, costs.join(' '), remedy);
+  return lacking(found, cost, remedy);
 }
 
 const untried: Finding = { found: 'installed, but not tried' };
@@ -189,7 +191,7 @@ async function egress(namespaces: OwnedNamespaces | undefined): Promise<Finding>
     const remedy = candidates.includes('slirp4netns')
       ? 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'
       : install('slirp4netns');
-    return lacking(messageOf(error), cost, [remedy]);
+    return lacking(`neither starts (${messageOf(error)})`, cost, [remedy]);
   }
 }
 

@@ -156,7 +156,7 @@ async function connectPods(
       limitation: `they reach nothing outside of the cluster (${egress}): install the packages nftables and slirp4netns`,
     };
   }
-  const limitation = "they can't ping hosts outside of the cluster: for that, install slirp4netns";
+  const limitation = "they can't ping hosts outside of the cluster: that needs slirp4netns, see `flotilla doctor`";
   return { hasNftables, close: () => egress.close(), ...(egress.provider === 'built-in' && { limitation }) };
 }
 
