@@ -334,10 +334,10 @@ void t.test('what is wrong is said in one sentence, and the exit code is not 0',
     code: 1,
     stderr: `flotilla: port ${port}, for the API load balancer, is in use by another program: stop that program, or change apiLoadBalancer.port in test.yaml\n`,
   });
-  place.write('broken.yaml', 'name: broken\n');
+  place.write('broken.yaml', 'nodes: 3\n');
   t.match(await place.run('up', '--config', 'broken.yaml', '--detach'), {
     code: 1,
-    stderr: /^flotilla: broken\.yaml:1: brain is missing/,
+    stderr: /^flotilla: broken\.yaml:1: nodes must be .* the nodes themselves are `kubelets`/,
   });
   t.match(await place.run('up', '--config', 'nowhere.yaml'), {
     code: 1,

@@ -5,11 +5,12 @@ export { AlreadyUpError, type LocalCluster, type Progress, withLocalCluster } fr
 export { flagsOfConfigFile } from './components/brain-config-file.ts';
 export { type AdminClients, daemonOptions, startComponent } from './components/component.ts';
 export { relayHostDns } from './components/gateway/host-dns.ts';
-export type { ClusterConfig } from './config/cluster-config.ts';
+export { type ClusterConfig, maxNodes, namePattern } from './config/cluster-config.ts';
 export { loadClusterConfig, parseClusterConfig } from './config/load.ts';
 export { localSpec } from './config/local-spec.ts';
 export { drawPorts } from './config/ports.ts';
 export { claimRanges } from './config/ranges.ts';
+export { type ClusterSize, withSize } from './config/resize.ts';
 export { type ManagedComponent, createComponentManager } from './manager/component-manager.ts';
 export { type ProcessEvent, type SupervisedProcess, startSupervisedProcess } from './manager/supervised-process.ts';
 export {
@@ -33,6 +34,7 @@ export { catalog, loadComponent, planComponents } from './plan/catalog.ts';
 export type { CatalogEntry } from './plan/entry.ts';
 export type { ComponentPlan } from './plan/planning.ts';
 export type { ClusterSpec } from './spec.ts';
+export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
 export { isServer, readMachineRecord } from './state/machine-record.ts';
 export { processIdentity } from './state/process-identity.ts';
 export {

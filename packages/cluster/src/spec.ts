@@ -9,6 +9,8 @@ export interface ClusterSpec {
   readonly name: string;
   /** Absolute path of the cluster's state directory. */
   readonly stateDirectory: string;
+  /** The context in the administrator's kubeconfig of a local cluster. Default: `name`. */
+  readonly contextName?: string;
   /** The first machine issues the credentials. */
   readonly machines: readonly Machine[];
   readonly store: StoreSpec;

@@ -81,17 +81,16 @@ scheduler: 2
     'test.yaml:4: brain.members[0].clientPort must be a whole number from 0 to 65535, not 99999',
     'test.yaml:5: brain.members[1].clientPort must be a whole number from 0 to 65535, not "x"',
     'test.yaml:5: brain.members[1].port is not known here; known are name, clientPort, peerPort',
-    'test.yaml:6: apiServers must be a list of 1 to 16 entries',
+    'test.yaml:6: apiServers must be a list of 1 to 16 entries, or their number',
     'test.yaml:8: network.podRange must be an IPv4 range such as 10.50.0.0/16, not "10.0.0.0"',
     'test.yaml:9: scheduler is not known here; known are name, processes, restart, ports, apiLoadBalancer, brain, apiServers, apiServerFlags, admissionConfig, schedulerConfig, initialObjects, schedulers, controllers, dns, kubelets, metricsPorts, runtime, dualStack, images, electionTtlSeconds, nodes, network',
   ]);
   t.end();
 });
 
-void t.test('each unknown or missing field is named', (t) => {
+void t.test('each unknown or malformed field is named', (t) => {
   t.match(problemsOf(`${small}one: 1\ntwo: 2`), [/:7: one is not known/, /:8: two is not known/]);
   t.same(problemsOf(small.replace('{ name: n }', '{ port: 1.5 }')), [
-    'test.yaml:4: kubelets[0].name is missing',
     'test.yaml:4: kubelets[0].port must be a whole number from 0 to 65535, not 1.5',
   ]);
   t.match(problemsOf(`${small}dns: &itself [*itself]`), [/dns must be a whole number from 0 to 4, not Array/]);

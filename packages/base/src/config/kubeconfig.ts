@@ -25,6 +25,8 @@ type Section = Readonly<Record<string, unknown>>;
 
 export interface KubeconfigContent {
   readonly clusterName: string;
+  /** Default: `clusterName`. */
+  readonly contextName?: string;
   /** `https://host:port` */
   readonly server: string;
   /** PEM-encoded CA certificate. */
@@ -38,7 +40,7 @@ export interface KubeconfigContent {
 
 /** Builds a kubeconfig. Write it as JSON, which is valid YAML, so that components can start without a YAML parser. */
 export function kubeconfigOf(content: KubeconfigContent): object {
-  const { clusterName, server, authority, tlsServerName, user, credential } = content;
+  const { clusterName, contextName = clusterName, server, authority, tlsServerName, user, credential } = content;
   const cluster = {
     server,
     'certificate-authority-data': Buffer.from(authority).toString('base64'),
@@ -47,10 +49,10 @@ export function kubeconfigOf(content: KubeconfigContent): object {
   return {
     apiVersion: 'v1',
     kind: 'Config',
-    'current-context': clusterName,
+    'current-context': contextName,
     clusters: [{ name: clusterName, cluster }],
     users: [{ name: user, user: credential }],
-    contexts: [{ name: clusterName, context: { cluster: clusterName, user, namespace: 'default' } }],
+    contexts: [{ name: contextName, context: { cluster: clusterName, user, namespace: 'default' } }],
   };
 }
 

@@ -1,13 +1,12 @@
 /** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
-import { existsSync, readdirSync, statSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { OperatingError } from '@flotilla/base';
 import {
   type RunningCluster,
   type StateDirectory,
   configFileOf,
   defaultMachineState,
-  defaultStateBase,
   loadClusterConfig,
   machineRunDirectory,
   readRunning,
@@ -17,6 +16,7 @@ import {
   stateDirectoryAt,
 } from '@flotilla/cluster';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
+import { entriesOf, nearestStateBase } from '../terminal/project.ts';
 
 export interface ClusterChoice {
   readonly stateDir: string;
@@ -27,8 +27,7 @@ export interface ClusterChoice {
 /** @throws OperatingError `NOT_UP`, `AMBIGUOUS_CLUSTER`, `MACHINE_HIDDEN` */
 export function chooseRunning(choice: ClusterChoice): RunningCluster {
   const name = choice.cluster ?? (choice.config === undefined ? undefined : loadClusterConfig(choice.config).name);
-  const configFlag = name === undefined ? '' : ` --config ${configWord(name, choice)}`;
-  const up = `${ownCommand} up${configFlag}${stateFlag(choice.stateDir)}`;
+  const up = `${ownCommand} up${name === undefined ? '' : flagToStart(name, choice)}${stateFlag(choice.stateDir)}`;
   if (name !== undefined) {
     const running = readRunning(stateDirectory(name, choice.stateDir).running);
     if (running) return running;
@@ -43,10 +42,10 @@ export function chooseRunning(choice: ClusterChoice): RunningCluster {
   throw new OperatingError('AMBIGUOUS_CLUSTER', `several clusters are up (${names}): choose one with --cluster NAME`);
 }
 
-/** Returns the value of `--config` that starts the cluster of this name, or `FILE` where only the user knows it. */
-function configWord(name: string, { config }: ClusterChoice): string {
-  if ((config ?? configFileOf(name)) === shippedConfig(name)) return name;
-  return config === undefined ? 'FILE' : pathWord(config);
+function flagToStart(name: string, { config, stateDir }: ClusterChoice): string {
+  if (config === undefined && existsSync(stateDirectory(name, stateDir).lastStart)) return ` --name ${name}`;
+  if ((config ?? configFileOf(name)) === shippedConfig(name)) return ` --config ${name}`;
+  return ` --config ${config === undefined ? 'FILE' : pathWord(config)}`;
 }
 
 /** Returns the flags with which other commands find this cluster, each behind a space. */
@@ -70,36 +69,8 @@ export function runningClusters(choice: KubeconfigChoice): readonly RunningClust
   return [...new Map(all.map((one) => [one.kubeconfig, one])).values()];
 }
 
-/** If nothing else selects a cluster, returns the user's nearest state directory above the current one in which a cluster is up. */
-export function stateDirectoryAbove(choice: KubeconfigChoice): string | undefined {
-  if (choice.stateDir !== defaultStateBase || existsSync(defaultStateBase)) return undefined;
-  if ((namedKubeconfig(choice) ?? chooseMachine(choice)) !== undefined) return undefined;
-  for (let below = process.cwd(); below !== dirname(below); below = dirname(below)) {
-    const base = join(dirname(below), defaultStateBase);
-    if (existsSync(base) && statSync(base).uid === process.getuid?.() && allRunning(base).length > 0) return base;
-  }
-  return undefined;
-}
-
-/** The names of the local clusters that have state in this directory, up or down. */
-export function localClusters(stateDir: string): readonly string[] {
-  return (existsSync(stateDir) ? entriesOf(stateDir) : []).filter((name) => {
-    const { storePki, logs, machine } = stateDirectory(name, stateDir);
-    return existsSync(storePki) && existsSync(logs) && !existsSync(machine);
-  });
-}
-
 function allRunning(stateDir: string): readonly RunningCluster[] {
-  if (!existsSync(stateDir)) return [];
   return entriesOf(stateDir).flatMap((name) => readRunning(stateDirectory(name, stateDir).running) ?? []);
-}
-
-function entriesOf(stateDir: string): readonly string[] {
-  try {
-    return readdirSync(stateDir);
-  } catch (error) {
-    throw new OperatingError('STATE_UNUSABLE', `${stateDir} can't be read: ${messageOf(error)}`, { cause: error });
-  }
 }
 
 export interface KubeconfigChoice extends ClusterChoice {
@@ -113,7 +84,7 @@ export interface KubeconfigChoice extends ClusterChoice {
  */
 export function chooseMachine({ stateDir, cluster, config }: ClusterChoice): StateDirectory | undefined {
   if (cluster !== undefined || config !== undefined) return undefined;
-  const isDefault = stateDir === defaultStateBase;
+  const isDefault = stateDir === nearestStateBase;
   const state = stateDirectoryAt(isDefault ? defaultMachineState : resolve(stateDir));
   return existsSync(state.machine) && !(isDefault && allRunning(stateDir).length > 0) ? state : undefined;
 }
@@ -124,7 +95,7 @@ export function chooseMachine({ stateDir, cluster, config }: ClusterChoice): Sta
  */
 export function refuseIfMachineIsHidden(choice: ClusterChoice): void {
   const { stateDir } = choice;
-  if (stateDir !== defaultStateBase || !existsSync(machineRunDirectory)) return;
+  if (stateDir !== nearestStateBase || !existsSync(machineRunDirectory)) return;
   if (chooseMachine(choice) !== undefined || allRunning(stateDir).length > 0) return;
   const remedy =
     process.getuid?.() === 0
@@ -151,7 +122,7 @@ export function schedulerConfigOf(kubeconfig: string): string | undefined {
 
 /** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */
 function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
-  const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== defaultStateBase;
+  const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== nearestStateBase;
   return choice.kubeconfig ?? (named ? undefined : choice.env['KUBECONFIG']?.split(':').find((file) => file !== ''));
 }
 

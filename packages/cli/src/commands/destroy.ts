@@ -4,7 +4,8 @@ import { OperatingError, systemClock } from '@flotilla/base';
 import { readRunning, stateDirectory } from '@flotilla/cluster';
 import { destroyState } from '@flotilla/cluster/maintenance';
 import { pathWord } from '../terminal/hints.ts';
-import { chooseMachine, localClusters } from './choose-cluster.ts';
+import { localClusters } from '../terminal/project.ts';
+import { chooseMachine } from './choose-cluster.ts';
 import { runDown } from './down.ts';
 
 export interface DestroyOptions {

@@ -2,7 +2,7 @@
 import { closeSync, openSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
-import { loadClusterConfig, prepareStateDirectory, stateDirectory } from '@flotilla/cluster';
+import { type StateDirectory, prepareStateDirectory } from '@flotilla/cluster';
 
 /** Set in the environment of the background process: it means that the parent waits for messages. */
 export const detachedVariable = 'FLOTILLA_DETACHED';
@@ -12,33 +12,13 @@ type DetachedMessage =
   | { readonly type: 'ready' }
   | { readonly type: 'failed'; readonly message: string };
 
-export interface UpDetachedOptions {
-  readonly configFile: string;
-  readonly stateDir: string;
-  readonly apply?: string | undefined;
-  readonly registries?: string | undefined;
-  readonly write: (text: string) => void;
-}
-
-/** The path that the user ran, so that the background process's hints name it too. */
-const command = process.argv.slice(1, 2);
-
 /** @throws OperatingError `UP_FAILED` with the error message of the background process */
-export async function upDetached(options: UpDetachedOptions): Promise<void> {
-  const { configFile, stateDir, apply, registries, write } = options;
-  const state = stateDirectory(loadClusterConfig(configFile).name, stateDir);
+export async function upDetached(state: StateDirectory, write: (text: string) => void): Promise<void> {
   prepareStateDirectory(state);
-  const args = [
-    'up',
-    '--config',
-    configFile,
-    '--state-dir',
-    stateDir,
-    ...(apply === undefined ? [] : ['--apply', apply]),
-    ...(registries === undefined ? [] : ['--registries', registries]),
-  ];
+  // With the path that the user ran, so that the background process's hints name it too.
+  const args = process.argv.slice(1).filter((word) => word !== '--detach');
   const log = openSync(state.log('up'), 'a', 0o600);
-  const child = spawn(process.execPath, [...command, ...args], {
+  const child = spawn(process.execPath, args, {
     detached: true,
     stdio: ['ignore', log, log, 'ipc'],
     env: { ...process.env, [detachedVariable]: '1' },

@@ -1,5 +1,5 @@
 /** `flotilla up` in the foreground. */
-import { resolve } from 'node:path';
+import { dirname } from 'node:path';
 import {
   OperatingError,
   type TaskGroup,
@@ -12,27 +12,25 @@ import {
   AlreadyUpError,
   type LocalCluster,
   type Progress,
-  loadClusterConfig,
   tuneForSupervisor,
   shellQuote,
   withLocalCluster,
-  type ClusterConfig,
+  writeLastStart,
 } from '@flotilla/cluster';
 import { readRegistrySettings } from '@flotilla/oci';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
+import type { StartRequest } from '../local/start-request.ts';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
+import { nearestStateBase } from '../terminal/project.ts';
 import { type LiveScreen, type Screen, createLiveScreen } from '../terminal/screen.ts';
 import { flagsToChoose } from './choose-cluster.ts';
 import { detachedVariable } from './up-detached.ts';
 
-export interface UpCommandOptions {
-  readonly configFile: string;
+export interface UpCommandOptions extends StartRequest {
   readonly stateDir: string;
   /** A manifest to apply once the cluster is ready. */
   readonly apply?: string | undefined;
-  /** Overrides `images.registries` of the config. */
-  readonly registries?: string | undefined;
   readonly screen: Screen;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly signal: AbortSignal;
@@ -44,7 +42,7 @@ export interface UpCommandOptions {
 const maxUrlsInSight = 3;
 
 export async function runUp(options: UpCommandOptions): Promise<void> {
-  const { configFile, stateDir, apply, env, signal } = options;
+  const { config, configFile, stateDir, apply, env, signal } = options;
   const screen = createLiveScreen(options.screen);
   // The terminal is restored however the process exits, and before its last error is printed.
   process.once('uncaughtExceptionMonitor', screen.close).once('exit', screen.close);
@@ -52,7 +50,10 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   const manifests = apply === undefined ? [] : readManifests(apply);
   const startedMs = systemClock.monotonicMs();
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
-  const config = withRegistries(loadClusterConfig(configFile), options.registries);
+  // A mistake in this file would otherwise show only in a kubelet's log.
+  readRegistrySettings(config.images.registries ?? undefined);
+  // Relative paths in `apiServerFlags` mean the same from every subdirectory.
+  if (stateDir === nearestStateBase) process.chdir(dirname(stateDir));
   const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
   const onProgress = (progress: Progress): void =>
     screen.print(`${seconds().padStart(6)} s  ${progressText(progress)}`);
@@ -70,6 +71,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         onProgress,
       },
       async (cluster) => {
+        writeLastStart(cluster.state, options.start);
         const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
@@ -94,13 +96,6 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
     screen.close();
     await following.close();
   }
-}
-
-/** Also reads the file, so that a mistake in it shows here and not in a kubelet's log. */
-function withRegistries(config: ClusterConfig, given: string | undefined): ClusterConfig {
-  const registries = given === undefined ? config.images.registries : resolve(given);
-  readRegistrySettings(registries ?? undefined);
-  return { ...config, images: { ...config.images, registries } };
 }
 
 function progressText(progress: Progress): string {

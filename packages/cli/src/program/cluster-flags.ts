@@ -2,8 +2,9 @@
 import { type Command, Option } from 'commander';
 import { OperatingError } from '@flotilla/base';
 import { contextNamespace } from '@flotilla/base/kubeconfig';
-import { configFileOf, defaultStateBase } from '@flotilla/cluster';
+import { configFileOf } from '@flotilla/cluster';
 import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
+import { nearestStateBase } from '../terminal/project.ts';
 
 export interface KubeFlags extends ClusterChoice {
   readonly kubeconfig?: string;
@@ -11,13 +12,21 @@ export interface KubeFlags extends ClusterChoice {
 }
 
 export function withState(command: Command): Command {
-  return command.option('--state-dir <directory>', 'directory for cluster state', defaultStateBase);
+  const option = new Option('--state-dir <directory>', 'directory for cluster state');
+  return command.addOption(option.default(nearestStateBase, 'the nearest .flotilla, here or above'));
 }
 
 export function withChoice(command: Command): Command {
   return withState(command)
     .option('--config <file>', 'select the cluster by its config', configFileOf)
     .option('--cluster <name>', 'select the cluster by name (default: the running cluster)');
+}
+
+/** For the commands that go with `up --name`. */
+export function withNamedChoice(command: Command): Command {
+  return withChoice(command)
+    .option('--name <name>', 'the same as --cluster')
+    .on('option:name', (name: string) => command.setOptionValue('cluster', name));
 }
 
 export function withKube(command: Command): Command {

@@ -9,7 +9,7 @@ import type { LogsFlags } from '../compose/logs.ts';
 import type { PsFlags } from '../compose/ps.ts';
 import type { Session } from '../compose/session.ts';
 import type { UpFlags } from '../compose/up.ts';
-import { type ClusterChoice, chooseKubeconfig, chooseNode, stateDirectoryAbove } from '../commands/choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig, chooseNode } from '../commands/choose-cluster.ts';
 import { withChoice } from './cluster-flags.ts';
 import type { ImageFlags } from '../commands/image.ts';
 import type { ProgramContext } from '../commands/context.ts';
@@ -70,11 +70,6 @@ export function addComposeCommands(program: Command, context: ProgramContext): v
     .option('--project-directory <directory>', "base of relative paths (default: the first file's directory)")
     .option('--env-file <file>', 'variables for interpolation; may be repeated (default: .env)', gather)
     .option('--profile <name>', 'enable the services of a profile; may be repeated', gather);
-  // The compose file is found from a subdirectory, so its cluster is too.
-  group.hook('preAction', (_, command) => {
-    const above = stateDirectoryAbove({ ...command.opts<ClusterFlags>(), env: context.env });
-    if (above !== undefined) command.setOptionValue('stateDir', above);
-  });
   for (const [name, advice] of Object.entries(missingCommands)) {
     const command = group.command(`${name} [arguments...]`, { hidden: true }).allowUnknownOption();
     command.action(() => command.error(`flotilla: there is no compose ${name}: ${advice}`));

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { systemClock } from '@flotilla/base';
-import { configFileOf, defaultConfigName, packageFiles, shippedConfig } from '@flotilla/cluster';
+import { packageFiles } from '@flotilla/cluster';
 import { daemons } from '@flotilla/cluster/daemon';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { KubeConnection } from '@flotilla/sdk';
@@ -12,7 +12,7 @@ import { addAddonsCommands, addDockerEnvCommand } from './addons.ts';
 import { addBackupCommands } from './backup.ts';
 import { certsHelp, runCerts } from '../commands/certs.ts';
 import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
-import { type KubeFlags, withChoice, withKube, withState } from './cluster-flags.ts';
+import { type KubeFlags, withKube, withNamedChoice, withState } from './cluster-flags.ts';
 import { addClustersCommands } from './clusters.ts';
 import { addCompletionCommands } from './completion.ts';
 import { addComposeCommands } from './compose.ts';
@@ -22,8 +22,8 @@ import { addImageCommands } from './image.ts';
 import { addMachineCommands } from './machine.ts';
 import { addSchedulingCommands } from './scheduling.ts';
 import { addTokenCommands } from './token.ts';
+import { addUpCommand } from './up.ts';
 import { addVolumeCommands } from './volume.ts';
-import { tellParent, upDetached } from '../commands/up-detached.ts';
 
 export function createProgram(context: ProgramContext): Command {
   const manifest = JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string };
@@ -35,6 +35,7 @@ export function createProgram(context: ProgramContext): Command {
     .enablePositionalOptions()
     .showHelpAfterError('(use --help for usage)');
   program.commandsGroup('A local cluster:');
+  addUpCommand(program, context);
   addLocalCommands(program, context);
   addVolumeCommands(program, context);
   program.commandsGroup('A cluster of several machines (as root):');
@@ -72,34 +73,8 @@ export function createProgram(context: ProgramContext): Command {
   return program;
 }
 
-function addLocalCommands(program: Command, { screen, env, signal }: ProgramContext): void {
-  withState(program.command('up'))
-    .description('start and supervise a cluster; Ctrl-C stops it')
-    .addOption(
-      new Option(
-        '--config <file>',
-        'cluster config file, or `single` (one node) or `local` (three nodes, three store members)',
-      )
-        .default(shippedConfig(defaultConfigName), defaultConfigName)
-        .argParser(configFileOf),
-    )
-    .option('--apply <file>', 'manifest to apply once the cluster is ready')
-    .option(
-      '--registries <file>',
-      "mirrors, plain-HTTP registries, certificates and credentials, as in k3s's registries.yaml",
-    )
-    .option('--detach', 'return when the cluster is ready, and leave it running')
-    .action(
-      async (flags: { stateDir: string; config: string; apply?: string; registries?: string; detach?: boolean }) => {
-        const { stateDir, config: configFile, apply, registries } = flags;
-        if (flags.detach === true) return upDetached({ configFile, stateDir, apply, registries, write: screen.write });
-        const onReady = (message?: string): void =>
-          void tellParent(message === undefined ? { type: 'ready' } : { type: 'failed', message });
-        const { runUp } = await import('../commands/up.ts');
-        return runUp({ configFile, stateDir, apply, registries, screen, env, signal, onReady });
-      },
-    );
-  withChoice(program.command('down'))
+function addLocalCommands(program: Command, { screen }: ProgramContext): void {
+  withNamedChoice(program.command('down'))
     .description('stop a cluster')
     .action(async (choice: ClusterChoice) => {
       const { runDown } = await import('../commands/down.ts');
@@ -119,7 +94,7 @@ function addLocalCommands(program: Command, { screen, env, signal }: ProgramCont
 }
 
 function addStatusCommand(program: Command, { screen, env, signal }: ProgramContext): void {
-  withChoice(program.command('status'))
+  withNamedChoice(program.command('status'))
     .description('show what is wrong with a cluster, and its members, nodes and processes')
     .option(
       '--kubeconfig <file>',

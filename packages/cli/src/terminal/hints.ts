@@ -1,6 +1,7 @@
 /** Words of the commands that we suggest, written so that a shell reads them as they are meant. */
 import { basename, delimiter, dirname, isAbsolute, relative, resolve } from 'node:path';
-import { defaultStateBase, shellQuote } from '@flotilla/cluster';
+import { shellQuote } from '@flotilla/cluster';
+import { nearestStateBase, shellDirectory } from './project.ts';
 
 /**
  * The command in a hint, as it works in another terminal. It is never run through npx, which would fetch whatever
@@ -21,11 +22,11 @@ export function shellWord(text: string): string {
 
 /** A path below the working directory is written relative to it, behind `prefix`. Any other path is absolute. */
 export function pathWord(path: string, prefix = ''): string {
-  const fromHere = relative('.', path) || '.';
+  const fromHere = relative(shellDirectory, path) || '.';
   return fromHere.startsWith('..') || isAbsolute(fromHere) ? shellWord(resolve(path)) : prefix + shellWord(fromHere);
 }
 
 /** Returns ` --state-dir PATH`, or nothing for the default directory. */
 export function stateFlag(base: string): string {
-  return resolve(base) === resolve(defaultStateBase) ? '' : ` --state-dir ${pathWord(base)}`;
+  return resolve(base) === resolve(nearestStateBase) ? '' : ` --state-dir ${pathWord(base)}`;
 }

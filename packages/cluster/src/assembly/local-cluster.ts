@@ -16,6 +16,7 @@ import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { loadComponent } from '../plan/catalog.ts';
 import type { ClusterSpec, RuntimeSpec } from '../spec.ts';
 import { disownPods, isCopy, markAsOriginal } from '../state/origin.ts';
+import { contextNameOf } from '../state/context-name.ts';
 import { readRemovedNodes, removedNodesSignal } from '../state/removed-nodes.ts';
 import {
   type RunningCluster,
@@ -26,6 +27,7 @@ import {
   writeRunning,
 } from '../state/running-file.ts';
 import { type StateDirectory, prepareStateDirectory, replaceFile, stateDirectory } from '../state/state-directory.ts';
+import { pinMembers } from '../state/store-members.ts';
 import { type Assembly, type AssemblyOptions, assembleCluster, untilStarted } from './assemble.ts';
 import { runningRecord } from './running-record.ts';
 
@@ -81,6 +83,7 @@ export async function withLocalCluster(
   for (const problem of notices) options.onProgress?.({ type: 'problem', problem });
   const firstPeerPorts = readFirstPeerPorts(state);
   let runtime: RuntimeSpec = { type: config.runtime === 'process' ? 'process' : 'sandbox' };
+  const contextName = contextNameOf(state);
   const currentSpec = (): ClusterSpec => ({
     ...localSpec(config, {
       stateDirectory: state.root,
@@ -89,6 +92,7 @@ export async function withLocalCluster(
       firstPeerPorts,
       removedNodes: readRemovedNodes(state),
     }),
+    contextName,
     grpcEngine: options.grpcEngine,
   });
   const spec = currentSpec();
@@ -189,6 +193,7 @@ async function prepare(options: LocalClusterOptions, state: StateDirectory): Pro
     throw new OperatingError('STATE_UNUSABLE', text);
   }
   prepareStateDirectory(state);
+  pinMembers(state, options.config.brain.members);
   const config = await settlePorts(options.config, state, options);
   if (isCopy(state)) await disownPods(state);
   markAsOriginal(state);

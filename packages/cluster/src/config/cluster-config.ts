@@ -24,25 +24,41 @@ function oneOf<const Choices extends readonly string[]>(choices: Choices) {
   return v.picklist(choices, mustBe(`one of ${choices.join(', ')}`));
 }
 
-function list<Item extends v.GenericSchema>(item: Item, min: number, max: number) {
-  const message = `must be a list of ${min} to ${max} entries`;
+function list<Item extends v.GenericSchema>(item: Item, min: number, max: number, alternative = '') {
+  const message = `must be a list of ${min} to ${max} entries${alternative}`;
   return v.pipe(v.array(item, message), v.minLength(min, message), v.maxLength(max, message));
 }
 
 /** Rejects unknown fields, so that a typo is not ignored. Unlike `strictObject`, it reports all of them. */
-function mapping<Fields extends v.ObjectEntries>(fields: Fields) {
+function mapping<Fields extends v.ObjectEntries>(fields: Fields, advice = '') {
   const names = Object.keys(fields).join(', ');
   const exact = v.objectWithRest(fields, v.never(`is not known here; known are ${names}`), 'is missing');
-  const checked = v.pipe(v.custom<v.InferInput<typeof exact>>(isRecord, `must be a mapping with ${names}`), exact);
+  const checked = v.pipe(
+    v.custom<v.InferInput<typeof exact>>(isRecord, `must be a mapping with ${names}${advice}`),
+    exact,
+  );
   return checked as v.GenericSchema<unknown, v.InferOutput<v.ObjectSchema<Fields, undefined>>>;
 }
 
 const boolean = v.boolean(mustBe('true or false'));
 /** 0 stands for a port that is drawn at the first start. */
 const port = v.nullish(integer(0, 65_535), 0);
-const name = text(/^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/, 'a name of lower case letters, digits and dashes');
 const range = v.nullish(text(/^[\d.]+\/\d+$/, 'an IPv4 range such as 10.50.0.0/16'));
+export const namePattern = /^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/;
+const name = text(namePattern, 'a name of lower case letters, digits and dashes');
 const flag = text(/^--[a-z][a-z0-9-]*(=.*)?$/, 'a flag such as --audit-log-maxage=7');
+
+/** A list of named components, or just their number. One without a name is named for its position, such as `node-2`. */
+function components<Item extends v.GenericSchema>(prefix: string, item: Item, [min, max]: readonly [number, number]) {
+  const expand = (given: unknown): unknown => {
+    const entries = v.is(integer(min, max), given) ? Array.from({ length: given }, () => ({})) : given;
+    if (!Array.isArray(entries)) return entries;
+    return entries.map((entry: unknown, i) => (isRecord(entry) ? { name: `${prefix}-${i + 1}`, ...entry } : entry));
+  };
+  return v.nullish(v.pipe(v.unknown(), v.transform(expand), list(item, min, max, ', or their number')), 1);
+}
+
+export const maxNodes = 200;
 
 export const clusterConfigSchema = mapping({
   /** State is kept under `.flotilla/<name>/`. Default: the file's name. */
@@ -52,17 +68,20 @@ export const clusterConfigSchema = mapping({
   /** With `never` you can watch how a cluster handles a lost machine. */
   restart: v.nullish(oneOf(['always', 'never']), 'always'),
   /** `auto`: every port that is left out or 0 is drawn at the first start, and kept. */
-  ports: v.nullish(oneOf(['fixed', 'auto']), 'fixed'),
+  ports: v.nullish(oneOf(['fixed', 'auto']), 'auto'),
   /** The address in the kubeconfig. */
   apiLoadBalancer: v.nullish(mapping({ port }), {}),
-  brain: mapping({
-    heartbeatIntervalMs: v.nullish(integer(10, 10_000), 200),
-    electionTimeoutMs: v.nullish(integer(50, 50_000), 1000),
-    /** Mutual TLS for peers and clients. Without it every user of this machine can read and change everything. */
-    tls: v.nullish(boolean, true),
-    members: list(mapping({ name, clientPort: port, peerPort: port }), 1, 7),
-  }),
-  apiServers: list(mapping({ name, port }), 1, 16),
+  brain: v.nullish(
+    mapping({
+      heartbeatIntervalMs: v.nullish(integer(10, 10_000), 200),
+      electionTimeoutMs: v.nullish(integer(50, 50_000), 1000),
+      /** Mutual TLS for peers and clients. Without it every user of this machine can read and change everything. */
+      tls: v.nullish(boolean, true),
+      members: components('brain', mapping({ name, clientPort: port, peerPort: port }), [1, 7]),
+    }),
+    {},
+  ),
+  apiServers: components('apiserver', mapping({ name, port }), [1, 16]),
   /** Extra flags for each API server. `{name}` stands for the server's name. */
   apiServerFlags: v.nullish(list(flag, 0, 100), []),
   /** This and the next two are paths, which start at the config's directory. */
@@ -75,7 +94,7 @@ export const clusterConfigSchema = mapping({
   /** Number of DNS servers. Only the sandbox runtime uses them. */
   dns: v.nullish(integer(0, 4), 2),
   /** A kubelet with its proxy is a node. */
-  kubelets: list(mapping({ name, port }), 0, 200),
+  kubelets: components('node', mapping({ name, port }), [0, maxNodes]),
   /** Name of a scheduler, controller manager, proxy or DNS server → the port of its metrics. Default: they serve none. */
   metricsPorts: v.nullish(
     v.record(v.string(), integer(1, 65_535), mustBe('a mapping from component names to ports')),
@@ -96,13 +115,16 @@ export const clusterConfigSchema = mapping({
   /** This and the timings of `nodes` are explained in `Timings`. */
   electionTtlSeconds: v.nullish(integer(1, 3600), 5),
   nodes: v.nullish(
-    mapping({
-      monitorGraceSeconds: v.nullish(integer(1, 3600), 10),
-      podEvictionSeconds: v.nullish(integer(0, 86_400), 0),
-      shutdownGraceSeconds: v.nullish(integer(0, 3600), 0),
-      /** Pods outlive `flotilla up`, and the next one adopts them. */
-      keepPods: v.nullish(boolean, false),
-    }),
+    mapping(
+      {
+        monitorGraceSeconds: v.nullish(integer(1, 3600), 10),
+        podEvictionSeconds: v.nullish(integer(0, 86_400), 0),
+        shutdownGraceSeconds: v.nullish(integer(0, 3600), 0),
+        /** Pods outlive `flotilla up`, and the next one adopts them. */
+        keepPods: v.nullish(boolean, false),
+      },
+      '; the nodes themselves are `kubelets`',
+    ),
     {},
   ),
   /** `ranges.ts` chooses the ranges that are left out. */

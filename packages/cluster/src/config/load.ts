@@ -55,7 +55,7 @@ function valueOf(document: Document, file: string): unknown {
   const syntax = document.errors.map(({ message }) => `${file}: ${message.split('\n')[0] ?? message}`);
   if (syntax.length > 0) throw new OperatingError('CONFIG_INVALID', syntax.join('\n'));
   try {
-    const value: unknown = document.toJS();
+    const value: unknown = document.toJS() ?? {};
     if (!isRecord(value) || 'apiLoadBalancer' in value) return value;
     const { [formerLoadBalancerField]: apiLoadBalancer, ...others } = value;
     return { ...others, apiLoadBalancer };

@@ -11,6 +11,7 @@ import type { CertificatesOptions, KubeconfigsOptions, TokensOptions } from '../
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
 import { loopback } from '../spec.ts';
+import { kubeconfigNames } from '../state/context-name.ts';
 import { encryptionFile, kubeletAuthority } from '../trust/key-files.ts';
 import {
   type Identity,
@@ -126,6 +127,7 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
     // host's kubeconfig works at any address that leads to a server.
     tlsServerName: hasCertificates && (identity !== admin || isHost(spec)) ? 'kubernetes.default.svc' : undefined,
     user: identity === admin ? admin.user : identity.id,
+    ...(identity === admin && spec.contextName !== undefined && kubeconfigNames(spec.contextName)),
     credential: hasCertificates ? certificate(input, identity.id) : { tokenFile: tokenFile(input), uid: identity.id },
   }));
   // The URLs depend on the runtime or, without a load balancer, on the API server's port.

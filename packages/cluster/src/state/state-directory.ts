@@ -22,6 +22,8 @@
  *   registry-port        the port of the add-on `registry`
  *   kept-world.json      the processes that hold the cluster namespaces, with `nodes.keepPods`
  *   running.json         the supervisor and its processes, while they run
+ *   up.json              the flags of the last `flotilla up`
+ *   members.json         the names of a local cluster's members
  *   removed-nodes        the nodes of the config that `flotilla node remove` has taken out
  *   machine.json         a host's role, name and address, and the format version of this directory
  *   api-servers.json     the API servers that a host knows
@@ -55,6 +57,8 @@ export interface StateDirectory {
   readonly apiServers: string;
   readonly generation: string;
   readonly snapshots: string;
+  readonly lastStart: string;
+  readonly members: string;
   readonly removedNodes: string;
   readonly logs: string;
   readonly volumes: string;
@@ -105,6 +109,8 @@ export function stateDirectoryAt(root: string): StateDirectory {
     apiServers: join(root, 'api-servers.json'),
     generation: join(root, 'generation'),
     snapshots: join(root, 'snapshots'),
+    lastStart: join(root, 'up.json'),
+    members: join(root, 'members.json'),
     removedNodes: join(root, 'removed-nodes'),
     logs: join(root, 'logs'),
     volumes: join(root, 'volumes'),

@@ -1,0 +1,86 @@
+/** Combines the flags of `flotilla up` with those of the cluster's last start. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import {
+  type ClusterConfig,
+  type ClusterSize,
+  type LastStart,
+  type StateDirectory,
+  defaultConfigName,
+  loadClusterConfig,
+  namePattern,
+  readLastStart,
+  shippedConfig,
+  stateDirectory,
+  withSize,
+} from '@flotilla/cluster';
+import { localClusters } from '../terminal/project.ts';
+
+export interface StartFlags extends ClusterSize {
+  readonly stateDir: string;
+  readonly name?: string | undefined;
+  readonly config?: string | undefined;
+  /** Overrides `images.registries` of the config. False forgets the last one. */
+  readonly registries?: string | false | undefined;
+}
+
+export interface StartRequest {
+  readonly state: StateDirectory;
+  readonly config: ClusterConfig;
+  /** For messages. */
+  readonly configFile: string;
+  /** To be saved once the cluster is up, so that flags with which it fails are not repeated. */
+  readonly start: LastStart;
+}
+
+/** Changes nothing. @throws OperatingError `INVALID_OPTIONS`, `CONFIG_UNREADABLE`, `CONFIG_INVALID` */
+export function startRequestOf(flags: StartFlags): StartRequest {
+  const given = flags.config === undefined ? undefined : loadClusterConfig(flags.config);
+  const known = localClusters(flags.stateDir)
+    .map((name) => ({ name, last: readLastStart(stateDirectory(name, flags.stateDir)) }))
+    .toSorted((a, b) => (b.last?.sequence ?? 0) - (a.last?.sequence ?? 0));
+  const latest = known.find(({ last }) => last);
+  const name = flags.name ?? given?.name ?? latest?.name ?? defaultConfigName;
+  const existing = known.find((one) => one.name === name);
+  if (flags.name !== undefined && !existing && !namePattern.test(name)) {
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      `--name takes up to 42 lower case letters, digits and dashes, not "${name}"`,
+    );
+  }
+  const last = existing?.last;
+  // Older versions recorded no start.
+  const shipped = shippedConfig(existing && existsSync(shippedConfig(name)) ? name : defaultConfigName);
+  const configFile = flags.config ?? last?.config ?? shipped;
+  // Another config says anew how large the cluster is.
+  const size = resolve(configFile) === last?.config ? last : undefined;
+  const registries = flags.registries ?? last?.registries;
+  const start = {
+    sequence: (latest?.last?.sequence ?? 0) + (latest?.name === name ? 0 : 1),
+    config: resolve(configFile),
+    registries: registries ? resolve(registries) : undefined,
+    nodes: flags.nodes ?? size?.nodes,
+    members: flags.members ?? size?.members,
+  };
+  if (!given) requireRemembered(start.config, `--name ${name} with --config FILE or --config ${defaultConfigName}`);
+  if (flags.registries === undefined) requireRemembered(start.registries, '--registries FILE or --no-registries');
+  const config = { ...withFlags(given ?? loadClusterConfig(configFile), start), name };
+  return { state: stateDirectory(name, flags.stateDir), config, configFile, start };
+}
+
+function requireRemembered(file: string | undefined, remedy: string): void {
+  if (file === undefined || existsSync(file)) return;
+  throw new OperatingError(
+    'CONFIG_UNREADABLE',
+    `the cluster was last started with ${file}, which is gone: give ${remedy}`,
+  );
+}
+
+function withFlags(config: ClusterConfig, start: LastStart): ClusterConfig {
+  const { members = 1, registries = config.images.registries } = start;
+  // Members in one process could only fail together.
+  const isReplicated = members > 1 && start.config === shippedConfig(defaultConfigName);
+  const processes = isReplicated ? 'separate' : config.processes;
+  return withSize({ ...config, processes, images: { ...config.images, registries } }, start);
+}

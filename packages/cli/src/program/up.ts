@@ -1,0 +1,55 @@
+/** The flags of `flotilla up`. */
+import { configFileOf, maxNodes } from '@flotilla/cluster';
+import { type Command, InvalidArgumentError } from 'commander';
+import type { ProgramContext } from '../commands/context.ts';
+import { tellParent, upDetached } from '../commands/up-detached.ts';
+import { type StartFlags, startRequestOf } from '../local/start-request.ts';
+import { withState } from './cluster-flags.ts';
+
+interface UpFlags extends StartFlags {
+  readonly apply?: string | undefined;
+  readonly detach?: boolean;
+}
+
+export function addUpCommand(program: Command, context: ProgramContext): void {
+  withState(program.command('up'))
+    .description('start and supervise a cluster; Ctrl-C stops it')
+    .option('--name <name>', "name of the cluster (default: the config's, the last one started here, or `single`)")
+    .option('--nodes <number>', "number of nodes (default: the config's)", parseNodes)
+    .option('--members <number>', "number of store members of a new cluster (default: the config's)", parseMembers)
+    .option(
+      '--config <file>',
+      'cluster config file, or `single` (one node; the default) or `local` (three nodes, three store members)',
+      configFileOf,
+    )
+    .option(
+      '--registries <file>',
+      "mirrors, plain-HTTP registries, certificates and credentials, as in k3s's registries.yaml",
+    )
+    .option('--no-registries', 'forget the last --registries')
+    .option('--apply <file>', 'manifest to apply once the cluster is ready')
+    .option('--detach', 'return when the cluster is ready, and leave it running')
+    .addHelpText('after', '\nA cluster remembers --nodes, --members, --config and --registries.')
+    .action((flags: UpFlags) => up(flags, context));
+}
+
+async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
+  const request = startRequestOf(flags);
+  if (flags.detach === true) return upDetached(request.state, context.screen.write);
+  const { runUp } = await import('../commands/up.ts');
+  return runUp({ ...flags, ...request, ...context, onReady });
+}
+
+function onReady(message?: string): void {
+  void tellParent(message === undefined ? { type: 'ready' } : { type: 'failed', message });
+}
+
+function parseNodes(text: string): number {
+  if (/^\d+$/.test(text) && Number(text) <= maxNodes) return Number(text);
+  throw new InvalidArgumentError(`Give a number from 0 to ${maxNodes}.`);
+}
+
+function parseMembers(text: string): number {
+  if (/^[1357]$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('Give 1, 3, 5 or 7: an even number tolerates no more failures than the one below.');
+}

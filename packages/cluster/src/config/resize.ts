@@ -1,0 +1,42 @@
+/** Changes the number of a config's nodes and members. */
+import { OperatingError } from '@flotilla/base';
+import { pathText } from '@flotilla/base/schema';
+import type { ClusterConfig } from './cluster-config.ts';
+import { validateConfig } from './validation.ts';
+
+export interface ClusterSize {
+  readonly nodes?: number | undefined;
+  readonly members?: number | undefined;
+}
+
+/** Keeps the first entries of the config. Further ones get drawn ports. @throws OperatingError `CONFIG_INVALID` */
+export function withSize(config: ClusterConfig, { nodes, members }: ClusterSize): ClusterConfig {
+  const { brain, kubelets } = config;
+  return validated({
+    ...config,
+    kubelets: resized(kubelets, nodes, (all) => ({ name: nextName('node', all), port: 0 })),
+    brain: {
+      ...brain,
+      members: resized(brain.members, members, (all) => ({ name: nextName('brain', all), clientPort: 0, peerPort: 0 })),
+    },
+  });
+}
+
+function resized<T>(entries: readonly T[], length: number | undefined, next: (all: readonly T[]) => T): T[] {
+  const all = entries.slice(0, length);
+  while (all.length < (length ?? 0)) all.push(next(all));
+  return all;
+}
+
+export function nextName(prefix: string, entries: readonly { readonly name: string }[]): string {
+  for (let number = entries.length + 1; ; number++) {
+    if (entries.every(({ name }) => name !== `${prefix}-${number}`)) return `${prefix}-${number}`;
+  }
+}
+
+function validated(config: ClusterConfig): ClusterConfig {
+  const problems: string[] = [];
+  validateConfig({ ...config, ports: 'auto' }, (path, message) => problems.push(`${pathText(path)} ${message}`));
+  if (problems.length > 0) throw new OperatingError('CONFIG_INVALID', problems.join('\n'));
+  return config;
+}
