@@ -2,6 +2,7 @@
  * The cluster spec: the machines of a cluster, their roles, and the settings that they share. It is plain data.
  * `up`, `init`, `join`, `startCluster` and `envtest` each write one; `planComponents` derives all the rest.
  */
+import type { Taint } from '@flotilla/api';
 import type { ApiServerFlags } from '@flotilla/apiserver';
 import type { NodeIpv6 } from '@flotilla/network';
 
@@ -46,7 +47,9 @@ export interface Machine {
   readonly gateway?: GatewayRole;
   readonly host?: HostRole;
   /** It runs nothing, but keeps its place, so that the other machines keep their addresses. */
-  readonly isRemoved?: boolean;
+  readonly absence?: 'stopped' | 'removed' | undefined;
+  /** It was added to a running local cluster, whose namespaces were created without it. */
+  readonly isLate?: boolean;
   /** Number of simulated nodes that it registers. */
   readonly simulatedNodes?: number;
 }
@@ -69,6 +72,13 @@ export interface WorkerRole {
   readonly ipv6?: NodeIpv6;
   /** Addresses in the kubelet's serving certificate, besides the node's name and `localhost`. */
   readonly certSans: readonly string[];
+  /** Absent if the node has neither. */
+  readonly settings?: NodeSettings;
+}
+
+export interface NodeSettings {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly taints: readonly Taint[];
 }
 
 /** The user's machine in a local cluster. It hosts the cluster namespaces, and makes the API and Services reachable. */
@@ -144,6 +154,8 @@ export interface NetworkSpec {
   readonly podCidr?: string;
   /** Present in a local cluster with the sandbox runtime: the gateway's address in the nodes' network, and that network's prefix length. */
   readonly gateway?: { readonly address: string; readonly prefixLength: number };
+  /** In a local cluster: the ranges that contain the pod CIDRs of all workers, also of future ones. */
+  readonly localPodCidrs?: readonly string[];
   /** Present in a dual-stack cluster. `gateway` is in CIDR notation. */
   readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string };
   /** Absent if pods have no `resolv.conf` of their own. */

@@ -15,6 +15,8 @@ export {
   trySandbox,
 } from './sandbox/trial.ts';
 export {
+  type NetworkNode,
+  addNodeNetwork,
   createNodeNetworks,
   type NodeNetworksOptions,
   routeLoadBalancers,

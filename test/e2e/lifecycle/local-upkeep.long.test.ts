@@ -47,7 +47,7 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await sh('flotilla down; flotilla up --config upkeep.yaml --detach');
     t.equal(await sh('flotilla get nodes | cut -d " " -f 1'), 'NAME\nnode-1');
     if (!isFullSize) return;
-    await sh('flotilla down; rm .flotilla/upkeep/removed-nodes; flotilla up --config upkeep.yaml --detach');
+    await sh('flotilla node add node-2');
     t.match(await sh('flotilla get nodes'), /\nnode-2 +Ready/);
     t.match(await asRemovedNode(), /Unauthorized/, 'the old key is refused after the name is used again');
     await sh('flotilla node remove node-2');

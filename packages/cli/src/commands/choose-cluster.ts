@@ -120,6 +120,13 @@ export function schedulerConfigOf(kubeconfig: string): string | undefined {
   return readRunning(stateDirectoryAt(dirname(resolve(kubeconfig))).running)?.schedulerConfig;
 }
 
+/** The running local cluster in whose state directory the named kubeconfig lies. */
+export function localClusterOfKubeconfig(choice: KubeconfigChoice): RunningCluster | undefined {
+  const named = namedKubeconfig(choice);
+  const state = named === undefined ? undefined : stateDirectoryAt(dirname(resolve(named)));
+  return state && !existsSync(state.machine) ? readRunning(state.running) : undefined;
+}
+
 /** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */
 function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== nearestStateBase;

@@ -66,6 +66,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         config,
         configFile,
         stateBase: stateDir,
+        resetsNodes: options.resetsNodes,
         env: { ...env, [detachedVariable]: undefined },
         signal,
         onProgress,

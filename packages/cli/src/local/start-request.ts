@@ -32,6 +32,8 @@ export interface StartRequest {
   readonly configFile: string;
   /** To be saved once the cluster is up, so that flags with which it fails are not repeated. */
   readonly start: LastStart;
+  /** A new `--nodes` replaces what `flotilla node` has changed. */
+  readonly resetsNodes: boolean;
 }
 
 /** Changes nothing. @throws OperatingError `INVALID_OPTIONS`, `CONFIG_UNREADABLE`, `CONFIG_INVALID` */
@@ -66,7 +68,8 @@ export function startRequestOf(flags: StartFlags): StartRequest {
   if (!given) requireRemembered(start.config, `--name ${name} with --config FILE or --config ${defaultConfigName}`);
   if (flags.registries === undefined) requireRemembered(start.registries, '--registries FILE or --no-registries');
   const config = { ...withFlags(given ?? loadClusterConfig(configFile), start), name };
-  return { state: stateDirectory(name, flags.stateDir), config, configFile, start };
+  const resetsNodes = flags.nodes !== undefined && flags.nodes !== last?.nodes;
+  return { state: stateDirectory(name, flags.stateDir), config, configFile, start, resetsNodes };
 }
 
 function requireRemembered(file: string | undefined, remedy: string): void {

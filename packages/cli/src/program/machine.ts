@@ -1,8 +1,7 @@
-/** The flags of `flotilla init`, `join`, `resume`, `leave` and `node remove`. */
+/** The flags of `flotilla init`, `join`, `resume` and `leave`. */
 import { defaultMachineState } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
-import { withChoice } from './cluster-flags.ts';
-import type { InitFlags, RemoveFlags, SetUpFlags, StateFlags } from '../commands/machine.ts';
+import type { InitFlags, SetUpFlags, StateFlags } from '../commands/machine.ts';
 import type { ProgramContext } from '../commands/context.ts';
 
 const load = () => import('../commands/machine.ts');
@@ -30,12 +29,6 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
       'skip the drain, and clean the machine even if it is the last server or the cluster is unreachable',
     )
     .action(async (flags: StateFlags & { force?: boolean }) => (await load()).leave(flags, context));
-  const node = program.command('node').description('manage the nodes of a cluster');
-  withChoice(node.command('remove <name>'))
-    .description('remove a node whose machine is gone, and with it its member of the store, its key and its pods')
-    .option('--kubeconfig <file>', "an administrator's kubeconfig, which is enough to remove a worker")
-    .option('--force', 'do not drain a node that is still Ready')
-    .action(async (name: string, flags: RemoveFlags) => (await load()).removeNode(name, flags, context));
 }
 
 export function withMachineState(command: Command): Command {

@@ -20,6 +20,7 @@ import type { ProgramContext } from '../commands/context.ts';
 import { addDashboardCommand } from './dashboard.ts';
 import { addImageCommands } from './image.ts';
 import { addMachineCommands } from './machine.ts';
+import { addNodeCommands } from './node.ts';
 import { addSchedulingCommands } from './scheduling.ts';
 import { addTokenCommands } from './token.ts';
 import { addUpCommand } from './up.ts';
@@ -44,6 +45,7 @@ export function createProgram(context: ProgramContext): Command {
   addBackupCommands(program, context);
   program.commandsGroup('Any cluster:');
   addStatusCommand(program, context);
+  addNodeCommands(program, context);
   addAddonsCommands(program, context);
   addObjectCommands(program, context);
   addDashboardCommand(program, context);

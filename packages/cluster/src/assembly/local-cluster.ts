@@ -4,20 +4,21 @@
  */
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { OperatingError, createLogger, endAll, unlessAborted } from '@flotilla/base';
+import { OperatingError, createLogger, endAll, messageOf, unlessAborted } from '@flotilla/base';
 import { removeMemoryDirectoriesBelow } from '@flotilla/linux';
 import { type AdminClients, SandboxUnavailableError, provided } from '../components/component.ts';
 import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/cluster-config.ts';
 import { localSpec } from '../config/local-spec.ts';
-import { checkPortsFree, readFirstPeerPorts, settlePorts } from '../config/ports.ts';
+import { nodeChangesSignal, noNodeChanges, readNodeChanges, writeNodeChanges } from '../config/node-changes.ts';
+import { checkPortsFree, drawPorts, readFirstPeerPorts, settlePorts } from '../config/ports.ts';
 import { claimRanges } from '../config/ranges.ts';
+import { withNodes } from '../config/resize.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { loadComponent } from '../plan/catalog.ts';
 import type { ClusterSpec, RuntimeSpec } from '../spec.ts';
 import { disownPods, isCopy, markAsOriginal } from '../state/origin.ts';
 import { contextNameOf } from '../state/context-name.ts';
-import { readRemovedNodes, removedNodesSignal } from '../state/removed-nodes.ts';
 import {
   type RunningCluster,
   type RunningProcess,
@@ -38,6 +39,8 @@ export interface LocalClusterOptions
   readonly configFile: string;
   /** The directory that holds the state directories of all clusters. */
   readonly stateBase: string;
+  /** Whether to forget what `flotilla node` has changed. Default: false. */
+  readonly resetsNodes?: boolean;
   /** Aborted to stop the cluster. */
   readonly signal: AbortSignal;
   readonly onProgress?: (progress: Progress) => void;
@@ -78,26 +81,25 @@ export async function withLocalCluster(
   const { clock, signal, configFile } = options;
   const startedAtMs = clock.wallMs();
   const state = stateDirectory(options.config.name, options.stateBase);
-  const config = await prepare(options, state);
+  let nodeChanges = options.resetsNodes === true ? noNodeChanges : readNodeChanges(state);
+  let config = await prepare({ ...options, config: withNodes(options.config, nodeChanges.added) }, state);
+  if (options.resetsNodes === true) writeNodeChanges(state, nodeChanges);
+  const startConfig = { ...config, kubelets: config.kubelets.slice(0, options.config.kubelets.length) };
+  const initialNodes = config.kubelets.length;
   const { ranges, notices, release } = await claimRanges(config, state, options.randomness);
   for (const problem of notices) options.onProgress?.({ type: 'problem', problem });
   const firstPeerPorts = readFirstPeerPorts(state);
   let runtime: RuntimeSpec = { type: config.runtime === 'process' ? 'process' : 'sandbox' };
   const contextName = contextNameOf(state);
   const currentSpec = (): ClusterSpec => ({
-    ...localSpec(config, {
-      stateDirectory: state.root,
-      runtime,
-      ranges,
-      firstPeerPorts,
-      removedNodes: readRemovedNodes(state),
-    }),
+    ...localSpec(config, { stateDirectory: state.root, runtime, ranges, firstPeerPorts, nodeChanges, initialNodes }),
     contextName,
     grpcEngine: options.grpcEngine,
   });
   const spec = currentSpec();
   let record = runningRecord({ spec, state, outputs: {} }, configFile);
-  const save = (): void => writeRunning(state.running, { ...record, processes: assembly.processes });
+  const save = (): void =>
+    writeRunning(state.running, { ...record, config: startConfig, processes: assembly.processes });
   const report = (progress: Progress): void => {
     if (progress.type === 'runtime') record = { ...record, pods: progress.summary };
     if (progress.type === 'ready') record = { ...record, ready: true };
@@ -122,11 +124,30 @@ export async function withLocalCluster(
     runtime = chosen;
     assembly.apply(currentSpec());
   };
-  const stopRemovedNodes = (): void => {
+  const showStoppedNodes = (): void => {
+    const names = currentSpec().machines.flatMap(({ name, absence }) => (absence === 'stopped' ? name : []));
+    onProblem('stopped nodes', names.length === 0 ? undefined : `stopped until \`node start\`: ${names.join(', ')}`);
+  };
+  const changeNodes = async (): Promise<void> => {
+    nodeChanges = readNodeChanges(state);
+    config = await drawPorts(withNodes(startConfig, nodeChanges.added), state.drawn, options.randomness);
+    if (ended.signal.aborted) return;
     assembly.apply(currentSpec());
+    showStoppedNodes();
     save();
   };
-  process.on(removedNodesSignal, stopRemovedNodes);
+  let changing = Promise.resolve();
+  const onNodeChanges = (): void => {
+    changing = changing.then(changeNodes, changeNodes);
+    changing
+      .then(() => assembly.ready())
+      .then(
+        () => onProblem('nodes', undefined),
+        (error: unknown) => onProblem('nodes', messageOf(error)),
+      );
+  };
+  process.on(nodeChangesSignal, onNodeChanges);
+  showStoppedNodes();
 
   async function run(): Promise<void> {
     if (config.processes === 'one') await preloadControlPlane();
@@ -137,7 +158,7 @@ export async function withLocalCluster(
     await untilStarted(assembly.ready(['apiserver']), waiting);
     await untilStarted(assembly.ready(['brain', 'admin', 'api-load-balancer']), waiting);
     const admin = provided(assembly.shared.admin, "the administrator's client");
-    const kubelets = config.kubelets.filter(({ name }) => !readRemovedNodes(state).includes(name));
+    const isPresent = ({ name }: { name: string }) => ![...nodeChanges.stopped, ...nodeChanges.removed].includes(name);
     const stopped = AbortSignal.any([signal, ended.signal]);
     let onLate: (problem: string) => void;
     const late = new Promise<string>((resolve) => {
@@ -151,7 +172,7 @@ export async function withLocalCluster(
         ...waiting,
         assembly,
         admin,
-        config: { ...config, kubelets },
+        config: { ...config, kubelets: config.kubelets.filter(isPresent) },
         startedAtMs,
         signal: stopped,
         onLate,
@@ -170,7 +191,6 @@ export async function withLocalCluster(
     await unlessAborted(Promise.race([run(), assembly.failed]), signal);
   } finally {
     ended.abort();
-    process.off(removedNodesSignal, stopRemovedNodes);
     // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.
     const freeMemory = () => (spec.runtime?.keepPods === true ? undefined : removeMemoryDirectoriesBelow(state.root));
     await endAll([
@@ -180,6 +200,7 @@ export async function withLocalCluster(
       () => removeRunning(state.running),
       () => closeSync(fd),
     ]);
+    process.off(nodeChangesSignal, onNodeChanges);
   }
 }
 

@@ -18,6 +18,7 @@ import {
 } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { Acceptor } from '@flotilla/network';
+import type { NetworkNode } from '@flotilla/runtime';
 import type { Accept } from '../manager/hand-over.ts';
 
 /** A component that always runs in the supervisor's process. */
@@ -94,8 +95,8 @@ export interface NamespacesOutput {
   readonly registryProxy: string;
   /** Arguments of `nsenter` for the network between the nodes. */
   readonly enterGateway: readonly string[];
-  /** Node name → arguments of `nsenter` for that node's network. */
-  readonly enterNode: Readonly<Record<string, readonly string[]>>;
+  /** Returns the arguments of `nsenter` for a node's network. */
+  readonly enterNode: (name: string) => readonly string[];
 }
 
 /** Live objects that a component lends to those in its process that wait for it. */
@@ -112,7 +113,9 @@ export interface Shared {
     listen(target: DialTarget): Promise<Server>;
     /** A limit on pods on this machine, with its remedy, as a sentence without a full stop. */
     readonly limitation: string | undefined;
-    /** Replaces the nodes' routes to Service ranges. One call at a time. */
+    /** Creates the networks of those nodes that have none yet. */
+    addNodes(nodes: readonly NetworkNode[]): Promise<void>;
+    /** Replaces the nodes' routes to Service ranges. */
     routeServiceCidrs(cidrs: readonly string[]): Promise<void>;
   };
 }

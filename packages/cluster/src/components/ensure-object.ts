@@ -14,18 +14,26 @@ const firstAttemptMs = 5_000;
  * Reconciles objects until it is closed. Resolves after the first attempt, and never rejects: a webhook or a policy that
  * refuses them must not keep the cluster from starting, or nobody could delete it.
  */
-export async function keepObjects(objects: readonly WantedObject[], context: ComponentContext): Promise<Running> {
-  const [api, { clock, onProblem }] = [adminApi(context), context];
-  const group = createTaskGroup();
-  const attempted = new AbortController();
+export function keepObjects(objects: readonly WantedObject[], context: ComponentContext): Promise<Running> {
+  const api = adminApi(context);
   const keep = (wanted: WantedObject, signal: AbortSignal): Promise<void> =>
     ensure(api, wanted, signal).catch((cause: unknown) => {
       const name = `${wanted.type.kind} ${wanted.object.metadata.name}`;
       throw new Error(`the ${name} can't be written: ${messageOf(cause)}`, { cause });
     });
+  return keepReconciled((signal) => allEnded(objects.map((one) => keep(one, signal))), context);
+}
+
+/** Like `keepObjects`, for any writes. What `reconcile` throws is shown to the user. */
+export async function keepReconciled(
+  reconcile: (signal: AbortSignal) => Promise<unknown>,
+  { clock, onProblem }: ComponentContext,
+): Promise<Running> {
+  const group = createTaskGroup();
+  const attempted = new AbortController();
   group.run('own objects', async (signal) => {
     for (let retryMs = firstRetryMs; !signal.aborted;) {
-      const problem = await allEnded(objects.map((one) => keep(one, signal))).then(() => undefined, messageOf);
+      const problem = await reconcile(signal).then(() => undefined, messageOf);
       if (!signal.aborted) onProblem?.(problem);
       attempted.abort();
       await sleep(clock, problem === undefined ? resyncMs : retryMs, signal);

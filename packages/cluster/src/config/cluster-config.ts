@@ -48,6 +48,41 @@ export const namePattern = /^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/;
 const name = text(namePattern, 'a name of lower case letters, digits and dashes');
 const flag = text(/^--[a-z][a-z0-9-]*(=.*)?$/, 'a flag such as --audit-log-maxage=7');
 
+const labelPart = '[A-Za-z0-9]([\\w.-]{0,61}[A-Za-z0-9])?';
+const dnsLabel = '[a-z0-9]([a-z0-9-]*[a-z0-9])?';
+const labelKey = text(
+  new RegExp(`^((?=.{1,253}/)${dnsLabel}(\\.${dnsLabel})*/)?${labelPart}$`),
+  'a key such as example.com/disk',
+);
+const labelValue = text(new RegExp(`^(${labelPart})?$`), 'a string such as ssd or "true"');
+const labels = v.pipe(
+  v.custom<Record<string, string>>(isRecord, 'must be a mapping such as { disk: ssd }'),
+  v.record(v.pipe(labelKey, v.regex(/^(?!kubernetes\.io\/(hostname|os|arch)$)/, 'is set by the kubelet')), labelValue),
+);
+
+/** As in a Node, or as `kubectl taint` takes it: `gpu=true:NoSchedule`. */
+const taint = v.pipe(
+  v.unknown(),
+  v.transform((given): unknown =>
+    typeof given === 'string' ? { .../^(?<key>[^=:]*)=?(?<value>[^:]*):?(?<effect>.*)/.exec(given)?.groups } : given,
+  ),
+  mapping({
+    key: labelKey,
+    value: v.nullish(labelValue, ''),
+    effect: oneOf(['NoSchedule', 'PreferNoSchedule', 'NoExecute']),
+  }),
+);
+const taints = v.pipe(
+  list(taint, 0, 100),
+  v.check(
+    (all) => new Set(all.map(({ key, effect }) => `${key}:${effect}`)).size === all.length,
+    'must be unique by key and effect',
+  ),
+);
+
+export const nodeSchema = mapping({ name, port, labels: v.nullish(labels, {}), taints: v.nullish(taints, []) });
+export type NodeConfig = v.InferOutput<typeof nodeSchema>;
+
 /** A list of named components, or just their number. One without a name is named for its position, such as `node-2`. */
 function components<Item extends v.GenericSchema>(prefix: string, item: Item, [min, max]: readonly [number, number]) {
   const expand = (given: unknown): unknown => {
@@ -94,7 +129,7 @@ export const clusterConfigSchema = mapping({
   /** Number of DNS servers. Only the sandbox runtime uses them. */
   dns: v.nullish(integer(0, 4), 2),
   /** A kubelet with its proxy is a node. */
-  kubelets: components('node', mapping({ name, port }), [0, maxNodes]),
+  kubelets: components('node', nodeSchema, [0, maxNodes]),
   /** Name of a scheduler, controller manager, proxy or DNS server → the port of its metrics. Default: they serve none. */
   metricsPorts: v.nullish(
     v.record(v.string(), integer(1, 65_535), mustBe('a mapping from component names to ports')),

@@ -13,9 +13,10 @@ import {
   loopback,
 } from '../spec.ts';
 import type { ClusterConfig } from './cluster-config.ts';
+import { type NodeChanges, noNodeChanges } from './node-changes.ts';
 import { type Ranges, plannedRanges } from './ranges.ts';
 
-const ipv6Cidrs = { nodes: 'fd00:10:243::/64', services: 'fd00:10:96::/112' } as const;
+const ipv6Cidrs = { nodes: 'fd00:10:243::/64', pods: 'fd00:10:244::/56', services: 'fd00:10:96::/112' } as const;
 const ipv6PodCidr = (index: number): string => `${ipAddressIn(`fd00:10:244:${index.toString(16)}::/64`, 0)}/64`;
 
 /** Offsets in the nodes' network. The DNS servers follow the gateway. */
@@ -30,12 +31,20 @@ export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
   /** See `StoreSpec`. */
   readonly firstPeerPorts?: ReadonlyMap<string, number>;
   /** Default: none. */
-  readonly removedNodes?: readonly string[];
+  readonly nodeChanges?: NodeChanges;
+  /** The number of nodes with which the cluster was started. Default: all. */
+  readonly initialNodes?: number;
 }
 
 /** @param config with all ports set */
 export function localSpec(config: ClusterConfig, options: LocalSpecOptions): ClusterSpec {
-  const { stateDirectory, runtime, ranges = plannedRanges(config), removedNodes = [] } = options;
+  const {
+    stateDirectory,
+    runtime,
+    ranges = plannedRanges(config),
+    nodeChanges = noNodeChanges,
+    initialNodes = Infinity,
+  } = options;
   const { name, brain, nodes, images, electionTtlSeconds } = config;
   const isSandbox = runtime.type === 'sandbox';
   // Certificates cover both runtimes, because the next start may choose the other one.
@@ -48,9 +57,10 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Clu
     machines: [
       { name: 'localhost', address: loopback, gateway: gatewayRole(config, ranges) },
       ...servers(config),
-      ...workers(config, runtime, ranges).map((worker) => ({
+      ...workers(config, runtime, ranges).map((worker, i) => ({
         ...worker,
-        isRemoved: removedNodes.includes(worker.name),
+        absence: (['removed', 'stopped'] as const).find((how) => nodeChanges[how].includes(worker.name)),
+        isLate: i >= initialNodes,
       })),
     ],
     store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs, firstPeerPorts: options.firstPeerPorts },
@@ -65,7 +75,9 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Clu
     runtime: { ...runtime, keepPods },
     images: { fallback: images.fallback, registries: images.registries ?? undefined },
     network: {
-      ...(isSandbox ? sandboxNetwork(config, ranges) : { serviceCidr: ranges.processServices }),
+      ...(isSandbox
+        ? sandboxNetwork(config, ranges)
+        : { serviceCidr: ranges.processServices, localPodCidrs: [ranges.processPods] }),
       loadBalancerCidr: ranges.loadBalancers,
     },
     metricsPorts: config.metricsPorts,
@@ -105,13 +117,14 @@ function servers({ brain: { members }, apiServers, schedulers, controllers }: Cl
 
 function workers({ kubelets, dualStack }: ClusterConfig, runtime: RuntimeSpec, ranges: Ranges): readonly Machine[] {
   const isSandbox = runtime.type === 'sandbox';
-  return kubelets.map(({ name, port }, i) => {
+  return kubelets.map(({ name, port, labels, taints }, i) => {
     const sandboxAddress = addressAt(ranges.nodes, firstNode + i);
     const worker = {
       kubeletPort: port,
       podCidr: `${addressAt(isSandbox ? ranges.pods : ranges.processPods, i * 256)}/24`,
       ...(dualStack && { ipv6: { nodeAddress: ipAddressIn(ipv6Cidrs.nodes, firstNode + i), podCidr: ipv6PodCidr(i) } }),
       certSans: [loopback, sandboxAddress],
+      ...(Object.keys(labels).length + taints.length > 0 && { settings: { labels, taints } }),
     };
     return { name, address: isSandbox ? sandboxAddress : loopback, worker };
   });
@@ -121,6 +134,7 @@ function sandboxNetwork({ dns, dualStack }: ClusterConfig, ranges: Ranges): Netw
   const servers = Array.from({ length: dns }, (_, i) => addressAt(ranges.nodes, firstDnsServer + i));
   return {
     serviceCidr: ranges.services,
+    localPodCidrs: [ranges.pods, ...(dualStack ? [ipv6Cidrs.pods] : [])],
     gateway: { address: addressAt(ranges.nodes, gateway), prefixLength: Number(ranges.nodes.split('/')[1]) },
     ...(dualStack && { ipv6: { gateway: `${ipAddressIn(ipv6Cidrs.nodes, 1)}/64`, serviceCidr: ipv6Cidrs.services } }),
     ...(dns > 0 && { dns: { address: addressAt(ranges.services, dnsService), servers } }),

@@ -1,7 +1,7 @@
 /** Changes the number of a config's nodes and members. */
 import { OperatingError } from '@flotilla/base';
 import { pathText } from '@flotilla/base/schema';
-import type { ClusterConfig } from './cluster-config.ts';
+import { type ClusterConfig, type NodeConfig, maxNodes } from './cluster-config.ts';
 import { validateConfig } from './validation.ts';
 
 export interface ClusterSize {
@@ -14,12 +14,21 @@ export function withSize(config: ClusterConfig, { nodes, members }: ClusterSize)
   const { brain, kubelets } = config;
   return validated({
     ...config,
-    kubelets: resized(kubelets, nodes, (all) => ({ name: nextName('node', all), port: 0 })),
+    kubelets: resized(kubelets, nodes, (all) => ({ name: nextName('node', all), port: 0, labels: {}, taints: [] })),
     brain: {
       ...brain,
       members: resized(brain.members, members, (all) => ({ name: nextName('brain', all), clientPort: 0, peerPort: 0 })),
     },
   });
+}
+
+/** Appends the nodes whose names the config lacks. @throws OperatingError `CONFIG_INVALID` */
+export function withNodes(config: ClusterConfig, added: readonly NodeConfig[]): ClusterConfig {
+  const further = added.filter(({ name }) => config.kubelets.every((one) => one.name !== name));
+  const kubelets = [...config.kubelets, ...further];
+  if (kubelets.length > maxNodes)
+    throw new OperatingError('CONFIG_INVALID', `a local cluster has at most ${maxNodes} nodes`);
+  return validated({ ...config, kubelets });
 }
 
 function resized<T>(entries: readonly T[], length: number | undefined, next: (all: readonly T[]) => T): T[] {

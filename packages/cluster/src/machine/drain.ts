@@ -20,7 +20,7 @@ export function whyNotReady(node: Node | undefined): string | undefined {
     : 'the kubelet has not registered the node';
 }
 
-export async function podsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Promise<readonly Pod[]> {
+async function podsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Promise<readonly Pod[]> {
   return (await api.resource(pods).list({ fieldSelector: `spec.nodeName=${nodeName}`, signal })).items;
 }
 

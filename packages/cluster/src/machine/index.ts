@@ -2,6 +2,7 @@
 export { faultTolerance, promotionsDue, removalProblem } from '../components/host/membership/voters.ts';
 export { parseJoinString } from '../trust/join-string.ts';
 export { leaveCluster } from './leave.ts';
+export { type LocalNodeContext, addLocalNode, startLocalNode, stopLocalNode } from './local-nodes.ts';
 export { removeLocalNode, removeMachine, removeWorker } from './remove-node.ts';
 export type { MachineFlags, MachineRequest } from './request.ts';
 export { foregroundService, systemdService } from './service.ts';

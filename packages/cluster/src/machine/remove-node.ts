@@ -2,26 +2,26 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { configMaps, pods, revokedKeyName, revokedNodeKeys } from '@flotilla/api';
-import { unlessNotFound } from '@flotilla/api-client';
+import { configMaps, revokedKeyName, revokedNodeKeys } from '@flotilla/api';
 import { OperatingError, publicKeyHash } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
 import { removeTree } from '@flotilla/linux';
 import { ensure } from '../components/ensure-object.ts';
+import { deletePodsOn } from '../components/gateway/node-settings.ts';
 import { checkRemoval, listMembers, removeMember } from '../components/host/membership/members.ts';
 import { faultTolerance } from '../components/host/membership/voters.ts';
 import { nodeCertificateFile } from '../components/host/node-credential.ts';
+import { readNodeChanges } from '../config/node-changes.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { nodeIdentity } from '../plan/worker.ts';
-import { processIdentity } from '../state/process-identity.ts';
-import { addRemovedNode, readRemovedNodes, removedNodesSignal } from '../state/removed-nodes.ts';
-import { type RunningCluster, type RunningProcess, readRunning } from '../state/running-file.ts';
+import type { RunningCluster } from '../state/running-file.ts';
 import { type StateDirectory, replaceFile, stateDirectoryAt } from '../state/state-directory.ts';
 import { revokeNode } from '../trust/enrollment.ts';
 import { type ClusterClients, withClients } from './clients.ts';
-import { type MachineContext, requireRecord, waitUntil } from './context.ts';
-import { drainNode, findNode, podsOn } from './drain.ts';
+import { type MachineContext, requireRecord } from './context.ts';
+import { drainNode, findNode } from './drain.ts';
 import { serverLabel } from './leave.ts';
+import { localNodeNames, stopLocalNode } from './local-nodes.ts';
 
 export interface NodeRemoval {
   readonly name: string;
@@ -62,21 +62,14 @@ export async function removeLocalNode(
 ): Promise<void> {
   const { name, force } = removal;
   const state = stateDirectoryAt(dirname(running.kubeconfig));
-  const isKubelet = (one: RunningProcess): boolean => one.component === 'kubelet' && one.name === name;
-  const kubelet = running.processes.find(isKubelet);
-  if (kubelet) {
-    if (!force) await drainNode(api, name, context);
-    addRemovedNode(state, name);
-    process.kill(running.pid, removedNodesSignal);
-    const { pid = running.pid } = kubelet;
-    const runs = (): boolean =>
-      readRunning(state.running)?.processes.some(isKubelet) === true ||
-      (pid !== running.pid && processIdentity(pid) !== undefined);
-    await waitUntil(context, () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined));
-    context.report(`stopped ${name}; it stays out of the cluster as long as ${state.removedNodes} names it`);
+  const isLocal = localNodeNames(running).includes(name);
+  if (isLocal) {
+    if (!force && !readNodeChanges(state).stopped.includes(name)) await drainNode(api, name, context);
+    await stopLocalNode(name, { ...context, api, running }, 'removed');
+    context.report(`stopped ${name}; \`node add ${name}\` brings it back`);
   }
-  if (readRemovedNodes(state).includes(name)) await revokeLocalKeys(api, state, name);
-  await removeNode({ api, store: undefined }, { name, force: force || kubelet !== undefined }, context);
+  if (readNodeChanges(state).removed.includes(name)) await revokeLocalKeys(api, state, name);
+  await removeNode({ api, store: undefined }, { name, force: force || isLocal }, context);
 }
 
 /** A local node has the key that the supervisor issued, and perhaps one that its kubelet rotated to. */
@@ -89,7 +82,7 @@ async function revokeLocalKeys(api: ClusterClients['api'], state: StateDirectory
   await ensure(api, { type: configMaps, object: { metadata: revokedNodeKeys }, isEditable: true });
   await api.resource(configMaps).patch(revokedNodeKeys, { type: 'application/merge-patch+json', body: { data } });
   await removeTree(dirname(rotated));
-  // The next start reissues a certificate whose key does not fit. Until then the supervisor may read both files.
+  // A certificate whose key does not fit is reissued when the node comes back.
   replaceFile(issued.key, makeKey());
 }
 
@@ -111,8 +104,5 @@ async function removeNode(
   if (!force) await drainNode(api, name, context);
   if (store && (await removeMember(store, name))) report(faultTolerance(await listMembers(store)));
   await revokeNode(api, name);
-  for (const { metadata } of await podsOn(api, name, signal)) {
-    const now = { gracePeriodSeconds: 0, preconditions: { uid: metadata.uid ?? '' } };
-    await unlessNotFound(api.resource(pods).delete(metadata, now, { signal }));
-  }
+  await deletePodsOn(api, name, signal);
 }

@@ -202,6 +202,16 @@ export const catalog: readonly CatalogEntry[] = [
     plan: gateway.planDefaultObjects,
   }),
   entry({
+    kind: 'node-settings',
+    load: async () => (await import('../components/gateway/node-settings.ts')).nodeSettings,
+    plan: gateway.planNodeSettings,
+  }),
+  entry({
+    kind: 'late-networks',
+    load: async () => (await import('../components/gateway/namespaces.ts')).lateNetworks,
+    plan: gateway.planLateNetworks,
+  }),
+  entry({
     kind: 'csr-approver',
     load: async () => (await import('../components/gateway/csr-approver.ts')).csrApprover,
     plan: gateway.planCsrApprover,
@@ -239,7 +249,7 @@ export function planComponents(spec: ClusterSpec, options: PlanOptions = {}): re
     .flatMap((one) => one.identities?.(spec) ?? [])
     .filter(({ onNode = false }) => !(onNode && isHost(spec)));
   const certificates = entries.flatMap((one) => one.certificates?.(spec) ?? []);
-  const machines = spec.machines.filter(({ name, isRemoved = false }) => !isRemoved && (names?.includes(name) ?? true));
+  const machines = spec.machines.filter(({ name, absence }) => !absence && (names?.includes(name) ?? true));
   const { processes, logFiles } = spec.supervision;
   const plans = entries.flatMap(({ kind, summary, group, restartsOnRenewal, addon, plan }) =>
     machines

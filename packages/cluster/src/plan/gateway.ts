@@ -8,9 +8,11 @@ import type {
   HostProxyOptions,
 } from '../components/gateway/host-access.ts';
 import type { ImageRegistryOptions } from '../components/gateway/image-registry.ts';
-import type { NamespacesOptions } from '../components/gateway/namespaces.ts';
+import type { LateNetworksOptions, NamespacesOptions } from '../components/gateway/namespaces.ts';
+import type { NodeSettingsOptions } from '../components/gateway/node-settings.ts';
 import type { PodCidrsOptions } from '../components/gateway/pod-cidrs.ts';
 import type { dns } from '../components/worker/dns.ts';
+import type { Machine } from '../spec.ts';
 import {
   type Identity,
   type PlanInput,
@@ -26,14 +28,13 @@ import {
 const needsApi = { waitsFor: ['admin', 'apiserver', 'api-load-balancer'] };
 
 export function planNamespaces({ spec, machine }: PlanInput): readonly Planned<NamespacesOptions>[] {
-  const { gateway, serviceCidr, loadBalancerCidr, ipv6, dns } = spec.network;
+  const { gateway, serviceCidr, loadBalancerCidr, localPodCidrs: podCidrs = [], ipv6, dns } = spec.network;
   if (!machine.gateway || !gateway || !spec.runtime) return [];
-  const nodes = spec.machines.flatMap(({ name, address, worker }) =>
-    worker?.podCidr ? { name, address, podCidr: worker.podCidr, ...(worker.ipv6 && { ipv6: worker.ipv6 }) } : [],
-  );
+  const nodes = spec.machines.filter(({ isLate }) => !isLate).flatMap(networkNode);
   const network = { serviceRange: serviceCidr, nodes, ...(ipv6 && { ipv6 }), ...(dns && { dns }) };
   const options = {
     network,
+    podCidrs,
     gateway,
     hostAccess: machine.gateway.hostAccess,
     loadBalancerCidr,
@@ -41,6 +42,26 @@ export function planNamespaces({ spec, machine }: PlanInput): readonly Planned<N
     keepPods: spec.runtime.keepPods,
   };
   return [{ ...finishesItsStart, options }];
+}
+
+function networkNode({ name, address, worker }: Machine): LateNetworksOptions['nodes'] {
+  return worker?.podCidr ? [{ name, address, podCidr: worker.podCidr, ...(worker.ipv6 && { ipv6: worker.ipv6 }) }] : [];
+}
+
+export function planLateNetworks({ spec, machine }: PlanInput): readonly Planned<LateNetworksOptions>[] {
+  if (!machine.gateway || spec.runtime?.type !== 'sandbox') return [];
+  const nodes = spec.machines.filter(({ isLate }) => isLate).flatMap(networkNode);
+  return nodes.length === 0 ? [] : [{ ...finishesItsStart, waitsFor: ['namespaces'], options: { nodes } }];
+}
+
+export function planNodeSettings({ spec, state, machine }: PlanInput): readonly Planned<NodeSettingsOptions>[] {
+  if (!machine.gateway) return [];
+  const nodes = spec.machines.flatMap(({ name, worker, absence }) => {
+    if (!worker) return [];
+    const podCidrs = [worker.podCidr, worker.ipv6?.podCidr].filter((cidr) => cidr !== undefined);
+    return { name, podCidrs, settings: absence === 'removed' ? undefined : worker.settings };
+  });
+  return [{ ...needsApi, options: { nodes, nodesDirectory: state.node('') } }];
 }
 
 export function planApiLoadBalancer({ spec, machine }: PlanInput): readonly Planned<ApiLoadBalancerOptions>[] {

@@ -24,7 +24,7 @@ export const nodeIdentity = (name: string) =>
 const servingId = (name: string): string => `kubelet-${name}-serving`;
 
 export function kubeletIdentities({ machines }: ClusterSpec): readonly Identity[] {
-  return machines.flatMap(({ name, worker }) => (worker ? nodeIdentity(name) : []));
+  return machines.flatMap(({ name, worker, absence }) => (worker && absence !== 'removed' ? nodeIdentity(name) : []));
 }
 
 export function kubeletCertificates({ machines }: ClusterSpec): readonly CertificateSpec[] {
@@ -71,9 +71,10 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
     {
       name,
       options,
-      enter: outputs.namespaces?.enterNode[name],
+      enter: outputs.namespaces?.enterNode(name),
       serves: `${address}:${worker.kubeletPort}`,
-      waitsFor: apiClient.waitsFor,
+      // No pod may be scheduled to the node before it has its taints.
+      waitsFor: [...apiClient.waitsFor, 'late-networks', ...(worker.settings ? ['node-settings'] : [])],
       // Pods finish their requests while they terminate.
       uses: [...apiClient.uses, 'host-proxy', 'host-ingress'],
       stopGraceMs: apiClient.stopGraceMs + shutdownGraceSeconds * 1_000,
@@ -110,12 +111,11 @@ export function planProxy(input: PlanInput): readonly Planned<OptionsOf<typeof p
   const { spec, machine, outputs } = input;
   const { name, address, worker } = machine;
   if (!worker) return [];
-  const podCidrs = spec.machines.flatMap((one) => [one.worker?.podCidr, one.worker?.ipv6?.podCidr]);
   const options: OptionsOf<typeof proxy> = {
     kubeconfig: kubeconfigOf(input, proxyIdentity),
     'hostname-override': name,
     'nodeport-addresses': worker.ipv6 ? [address, worker.ipv6.nodeAddress] : [address],
-    'cluster-cidr': [spec.network.podCidr, ...podCidrs].filter((cidr) => cidr !== undefined),
+    'cluster-cidr': [spec.network.podCidr, ...(spec.network.localPodCidrs ?? [])].filter((cidr) => cidr !== undefined),
     // The kernel does not NAT loopback addresses.
     'proxy-mode': spec.runtime?.type === 'process' ? 'userspace' : 'auto',
     'cluster-only': spec.runtime?.type === 'process' && !machine.host,
@@ -123,8 +123,8 @@ export function planProxy(input: PlanInput): readonly Planned<OptionsOf<typeof p
     ...(machine.host && hostProxyOptions(input)),
   };
   // On a host the proxy sends DNS queries to the server beside it.
-  const waitsFor = [...apiClient.waitsFor, ...(machine.host ? ['dns'] : [])];
-  return [{ ...apiClient, waitsFor, name: `${name}-proxy`, options, enter: outputs.namespaces?.enterNode[name] }];
+  const waitsFor = [...apiClient.waitsFor, ...(machine.host ? ['dns'] : ['late-networks'])];
+  return [{ ...apiClient, waitsFor, name: `${name}-proxy`, options, enter: outputs.namespaces?.enterNode(name) }];
 }
 
 /** One client acts for all simulated nodes, so it can't have a node's identity. */

@@ -19,6 +19,8 @@ export interface RunningProcess {
 export interface RunningCluster {
   readonly cluster: string;
   readonly configFile: string;
+  /** The `ClusterConfig` with which a local cluster was started, for `flotilla node`. */
+  readonly config?: object;
   /** The schedulers' KubeSchedulerConfiguration, for `why` and `simulate`. */
   readonly schedulerConfig?: string | undefined;
   /** The supervisor's PID. */

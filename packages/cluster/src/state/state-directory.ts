@@ -24,7 +24,7 @@
  *   running.json         the supervisor and its processes, while they run
  *   up.json              the flags of the last `flotilla up`
  *   members.json         the names of a local cluster's members
- *   removed-nodes        the nodes of the config that `flotilla node remove` has taken out
+ *   nodes.json           the nodes that `flotilla node` has added, stopped or removed; `removed-nodes` in older versions
  *   machine.json         a host's role, name and address, and the format version of this directory
  *   api-servers.json     the API servers that a host knows
  *   generation           the newest generation of the cluster that a host has seen, once it was restored
@@ -59,6 +59,7 @@ export interface StateDirectory {
   readonly snapshots: string;
   readonly lastStart: string;
   readonly members: string;
+  readonly nodeChanges: string;
   readonly removedNodes: string;
   readonly logs: string;
   readonly volumes: string;
@@ -111,6 +112,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     snapshots: join(root, 'snapshots'),
     lastStart: join(root, 'up.json'),
     members: join(root, 'members.json'),
+    nodeChanges: join(root, 'nodes.json'),
     removedNodes: join(root, 'removed-nodes'),
     logs: join(root, 'logs'),
     volumes: join(root, 'volumes'),

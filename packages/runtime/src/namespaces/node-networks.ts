@@ -31,36 +31,47 @@ export interface NodeNetworksOptions {
 const script = readScript(new URL('./node-networks.sh', import.meta.url));
 
 export function createNodeNetworks(namespaces: OwnedNamespaces, options: NodeNetworksOptions): Promise<void> {
-  const { nodes, gateway, serviceCidr, ipv6 } = options;
-  const [router = '', prefixLength = ''] = gateway.split('/');
-  const programs = nodes.flatMap((node) => {
-    const others = nodes.filter(({ name }) => name !== node.name);
-    const commands = [
-      'link set lo up',
-      'link set eth0 up',
-      `address add ${node.address}/${prefixLength} dev eth0`,
-      `route add default via ${router}`,
-      `route add local ${serviceCidr} dev lo`,
-      ...others.map(({ podCidr, address }) => `route add ${podCidr} via ${address}`),
-      ...(ipv6 && node.ipv6
-        ? [
-            `address add ${node.ipv6.nodeAddress}/${ipv6.gateway.split('/')[1]} dev eth0 nodad`,
-            `route add default via ${ipv6.gateway.split('/')[0]}`,
-            `route add local ${ipv6.serviceCidr} dev lo`,
-            ...others.flatMap(ipv6Route),
-          ]
-        : []),
-    ];
-    return [nodeNetworkName(node.name), batch(commands)];
-  });
+  const { nodes, gateway, ipv6 } = options;
   const own = [
     'link add nodes type bridge',
     `address add ${gateway} dev nodes`,
     'link set nodes up',
-    ...nodes.map(({ podCidr, address }) => `route add ${podCidr} via ${address}`),
-    ...(ipv6 ? [`address add ${ipv6.gateway} dev nodes nodad`, ...nodes.flatMap(ipv6Route)] : []),
+    ...(ipv6 ? [`address add ${ipv6.gateway} dev nodes nodad`] : []),
+    ...nodes.flatMap((node) => routesTo(node, options)),
   ];
-  return namespaces.run(script, [batch(own), ...programs]);
+  return namespaces.run(script, [batch(own), ...nodes.flatMap((node, i) => nodeArguments(node, i, options))]);
+}
+
+/** Connects one more node to those of `options`, which keep running. */
+export async function addNodeNetwork(
+  namespaces: OwnedNamespaces,
+  options: NodeNetworksOptions,
+  node: NetworkNode,
+): Promise<void> {
+  const routes = batch(routesTo(node, options));
+  await namespaces.run(script, [routes, ...nodeArguments(node, options.nodes.length, options)]);
+  await namespaces.run(onEachNode, [routes, ...options.nodes.map(({ name }) => nodeNetworkName(name))]);
+}
+
+function nodeArguments(node: NetworkNode, index: number, options: NodeNetworksOptions): readonly string[] {
+  const { nodes, gateway, serviceCidr, ipv6 } = options;
+  const [router = '', prefixLength = ''] = gateway.split('/');
+  const commands = [
+    'link set lo up',
+    'link set eth0 up',
+    `address add ${node.address}/${prefixLength} dev eth0`,
+    `route add default via ${router}`,
+    `route add local ${serviceCidr} dev lo`,
+    ...(ipv6 && node.ipv6
+      ? [
+          `address add ${node.ipv6.nodeAddress}/${ipv6.gateway.split('/')[1]} dev eth0 nodad`,
+          `route add default via ${ipv6.gateway.split('/')[0]}`,
+          `route add local ${ipv6.serviceCidr} dev lo`,
+        ]
+      : []),
+    ...nodes.filter(({ name }) => name !== node.name).flatMap((other) => routesTo(other, options)),
+  ];
+  return [nodeNetworkName(node.name), batch(commands), `node${index + 1}`];
 }
 
 const loadBalancerScript = readScript(new URL('./load-balancer-routes.sh', import.meta.url));
@@ -116,9 +127,10 @@ export function serviceRangeRoutes(
   };
 }
 
-/** The route to a node's IPv6 pod CIDR. */
-function ipv6Route({ ipv6 }: NetworkNode): readonly string[] {
-  return ipv6 ? [`route add ${ipv6.podCidr} via ${ipv6.nodeAddress}`] : [];
+/** The routes to a node's pod CIDRs. */
+function routesTo({ podCidr, address, ipv6 }: NetworkNode, cluster: NodeNetworksOptions): readonly string[] {
+  const ipv4 = `route add ${podCidr} via ${address}`;
+  return ipv6 && cluster.ipv6 ? [ipv4, `route add ${ipv6.podCidr} via ${ipv6.nodeAddress}`] : [ipv4];
 }
 
 function batch(commands: readonly string[]): string {

@@ -9,6 +9,7 @@ import { dialForPull } from '@flotilla/oci';
 import {
   type NodeNetworksOptions,
   type OwnedNamespaces,
+  addNodeNetwork,
   createNodeNetworks,
   endKeptNamespaces,
   enterNetwork,
@@ -22,7 +23,7 @@ import {
 } from '@flotilla/runtime';
 import { type GatewayRole, type NetworkSpec, gatewayApiPort } from '../../spec.ts';
 import { type StateDirectory, replaceFile, stateDirectoryAt } from '../../state/state-directory.ts';
-import { type Component, SandboxUnavailableError } from '../component.ts';
+import { type Component, SandboxUnavailableError, provided } from '../component.ts';
 import { relayHostDns } from './host-dns.ts';
 import { forwardHostPort, hostName } from './host-ports.ts';
 
@@ -34,6 +35,8 @@ interface SandboxNetwork extends Pick<NetworkSpec, 'ipv6' | 'dns'> {
 
 export interface NamespacesOptions extends Required<Pick<NetworkSpec, 'gateway'>>, Pick<GatewayRole, 'hostAccess'> {
   readonly network: SandboxNetwork;
+  /** These contain the pod CIDRs of all nodes, also of those that are added later. */
+  readonly podCidrs: readonly string[];
   readonly loadBalancerCidr: string | undefined;
   readonly stateDirectory: string;
   /** Whether the namespaces outlive this process, and those of an earlier process are adopted. */
@@ -76,13 +79,17 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
         hasNftables,
         registryProxy: toRegistries.socketPath,
         enterGateway: enterNetwork({ identity, network: namespaces.network }),
-        enterNode: Object.fromEntries(network.nodes.map(({ name }) => [name, enterNode(name)])),
+        enterNode,
       };
-      const routeServiceCidrs = serviceRangeRoutes(namespaces, nodeNetworksOf(options));
+      const changes = networkChanges(
+        namespaces,
+        nodeNetworksOf(options),
+        hasNftables ? options.loadBalancerCidr : undefined,
+      );
       return {
         outputs: { namespaces: output },
         shared: {
-          clusterNetwork: { access, apiListener, listen: (at) => namespaces.listen(at), limitation, routeServiceCidrs },
+          clusterNetwork: { access, apiListener, listen: (at) => namespaces.listen(at), limitation, ...changes },
         },
         close: () => endAll(endings),
       };
@@ -91,6 +98,42 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
     }
   },
 };
+
+export type LateNetworksOptions = Pick<NodeNetworksOptions, 'nodes'>;
+
+/** Gives networks to the nodes of `flotilla node add`. A change of the namespaces' own plan would restart all pods. */
+export const lateNetworks: Component<LateNetworksOptions> = {
+  async start({ nodes }, { shared }) {
+    await provided(shared.clusterNetwork, 'the cluster network').addNodes(nodes);
+    return {};
+  },
+};
+
+/** The changes of a running network, which are made one at a time. */
+function networkChanges(
+  namespaces: OwnedNamespaces,
+  initial: NodeNetworksOptions,
+  loadBalancerCidr: string | undefined,
+) {
+  let layout = initial;
+  let route = serviceRangeRoutes(namespaces, layout);
+  let serviceCidrs: readonly string[] = [];
+  let last = Promise.resolve();
+  const inOrder = (change: () => Promise<void>): Promise<void> => (last = last.then(change, change));
+  return {
+    routeServiceCidrs: (cidrs: readonly string[]) => inOrder(() => route((serviceCidrs = cidrs))),
+    addNodes: (nodes: NodeNetworksOptions['nodes']) =>
+      inOrder(async () => {
+        for (const node of nodes.filter(({ name }) => layout.nodes.every((one) => one.name !== name))) {
+          await addNodeNetwork(namespaces, layout, node);
+          layout = { ...layout, nodes: [...layout.nodes, node] };
+          if (loadBalancerCidr !== undefined) await routeLoadBalancers(namespaces, [node], loadBalancerCidr);
+        }
+        route = serviceRangeRoutes(namespaces, layout);
+        await route(serviceCidrs);
+      }),
+  };
+}
 
 /** Ends the pods that an earlier start has kept, if there are any. */
 export function removeKeptNamespaces(state: StateDirectory, clock: Clock): Promise<void> {
@@ -139,7 +182,7 @@ async function connectPods(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<{ readonly close?: EndStep; readonly limitation?: string; readonly hasNftables: boolean }> {
   const { network, loadBalancerCidr } = options;
-  const clusterRanges = rangesOf(nodeNetworksOf(options));
+  const clusterRanges = rangesOf(options);
   const [egress, isRouted] = await Promise.all([
     startEgress({ gateway: gatewayOf(namespaces), clusterRanges, clock, logger }).catch(messageOf),
     loadBalancerCidr &&
@@ -160,9 +203,9 @@ async function connectPods(
   return { hasNftables, close: () => egress.close(), ...(egress.provider === 'built-in' && { limitation }) };
 }
 
-function rangesOf({ gateway, serviceCidr, nodes, ipv6 }: NodeNetworksOptions): readonly string[] {
-  const pods = nodes.flatMap((node) => [node.podCidr, ...(node.ipv6 ? [node.ipv6.podCidr] : [])]);
-  return [gateway, serviceCidr, ...pods, ...(ipv6 ? [ipv6.gateway, ipv6.serviceCidr] : [])];
+function rangesOf(options: NamespacesOptions): readonly string[] {
+  const { gateway, serviceCidr, ipv6 } = nodeNetworksOf(options);
+  return [gateway, serviceCidr, ...options.podCidrs, ...(ipv6 ? [ipv6.gateway, ipv6.serviceCidr] : [])];
 }
 
 /** As JSON, which is valid YAML. */

@@ -1,0 +1,35 @@
+/** The flags of `flotilla node`. */
+import type { Command } from 'commander';
+import type { ClusterChoice } from '../commands/choose-cluster.ts';
+import type { ProgramContext } from '../commands/context.ts';
+import type { RemoveFlags } from '../commands/machine.ts';
+import type { AddFlags } from '../commands/node.ts';
+import { withChoice } from './cluster-flags.ts';
+
+const load = () => import('../commands/node.ts');
+
+export function addNodeCommands(program: Command, context: ProgramContext): void {
+  const gather = (value: string, before: readonly string[] = []) => [...before, ...value.split(',')];
+  const node = program.command('node').description('add, stop, start and remove nodes');
+  withChoice(node.command('add [name]'))
+    .description('add a node to a running local cluster')
+    .option('--label <key=value>', 'label of the node; may be repeated', gather)
+    .option('--taint <key=value:effect>', 'taint of the node; may be repeated', gather)
+    .action(async (name: string | undefined, flags: AddFlags) => (await load()).add(name, flags, context));
+  withChoice(node.command('stop <name>'))
+    .description('stop a node of a local cluster without a drain, as if its machine had failed')
+    .action(async (name: string, choice: ClusterChoice) => (await load()).stop(name, choice, context));
+  withChoice(node.command('start <name>'))
+    .description('start a stopped node again')
+    .action(async (name: string, choice: ClusterChoice) => (await load()).start(name, choice, context));
+  withChoice(node.command('remove <name>'))
+    .alias('delete')
+    .description(
+      'remove a local node, or one whose machine is gone, with its member of the store, its key and its pods',
+    )
+    .option('--kubeconfig <file>', "an administrator's kubeconfig, which is enough to remove a worker")
+    .option('--force', 'do not drain a node that is still Ready')
+    .action(async (name: string, flags: RemoveFlags) =>
+      (await import('../commands/machine.ts')).removeNode(name, flags, context),
+    );
+}
