@@ -8,7 +8,8 @@
  * every process that a test starts, which took more time than the tests themselves.
  */
 import { execFileSync } from 'node:child_process';
-import { availableParallelism } from 'node:os';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
 import { delimiter, join, relative, resolve } from 'node:path';
 import { isAllowedSkip } from './runner/allowed-skips.ts';
 import { runQueue } from './runner/queue.ts';
@@ -50,6 +51,15 @@ function withForbiddenSkips(file: string, outcome: Outcome): FileResult {
   return { ...outcome, file, failures: [...outcome.failures, ...forbidden] };
 }
 
+/** `flotilla up` lists each cluster in `$XDG_STATE_HOME`. Each file gets its own, open to the users that it runs clusters as. */
+async function withStateHome(run: (env: NodeJS.ProcessEnv) => Promise<Outcome>): Promise<Outcome> {
+  const home = mkdtempSync(join(tmpdir(), 'flotilla-state-home-'));
+  mkdirSync(join(home, 'flotilla/clusters'), { recursive: true });
+  for (const path of ['.', 'flotilla']) chmodSync(join(home, path), 0o711);
+  chmodSync(join(home, 'flotilla/clusters'), 0o777);
+  return run({ ...env, XDG_STATE_HOME: home }).finally(() => rmSync(home, { recursive: true }));
+}
+
 console.log(`running ${files.length} files with ${settings}`);
 const tools = suite === 'full' ? toolsNeededBy(files) : [];
 if (tools.length > 0)
@@ -65,7 +75,9 @@ for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => interruption.
 
 await runQueue(jobs, { cores, maxJobs }, async ({ file, usual }) => {
   if (signal.aborted) return;
-  const outcome = await runFile(commandOf(file), { env, signal, echo, timeoutSeconds: () => timeoutSeconds(usual) });
+  const outcome = await withStateHome((env) =>
+    runFile(commandOf(file), { env, signal, echo, timeoutSeconds: () => timeoutSeconds(usual) }),
+  );
   const result = withForbiddenSkips(file, outcome);
   results.push(result);
   process.stdout.write((echo ? '' : outputOf(result)) + resultLine(result, `${results.length}/${files.length}`));

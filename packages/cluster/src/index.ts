@@ -34,6 +34,7 @@ export { catalog, loadComponent, planComponents } from './plan/catalog.ts';
 export type { CatalogEntry } from './plan/entry.ts';
 export type { ComponentPlan } from './plan/planning.ts';
 export type { ClusterSpec } from './spec.ts';
+export { contextNameOf } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
 export { isServer, readMachineRecord } from './state/machine-record.ts';
 export { processIdentity } from './state/process-identity.ts';
@@ -55,3 +56,13 @@ export {
 } from './state/state-directory.ts';
 export { machineTimings } from './config/machine-spec.ts';
 export { tuneForSupervisor } from './components/v8-flags.ts';
+export { listedClusters } from './user/cluster-list.ts';
+export {
+  installService,
+  mergeKubeconfig,
+  refreshRegistrations,
+  removeRegistrations,
+  serviceOf,
+  uninstallService,
+} from './user/registrations.ts';
+export { type ServiceSpec, userService } from './user/user-service.ts';

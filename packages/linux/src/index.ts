@@ -46,7 +46,7 @@ export { removeTree } from './remove-tree.ts';
 export { type ServiceOptions, outsideService } from './service-cgroup.ts';
 export { exitCodeOfSignal, killExiting, killMarked, parseSignal, sendSignal, signalGroup } from './signals.ts';
 export { createSocketFactory } from './socket-factory.ts';
-export { hasSystemd, systemctl } from './systemd.ts';
+export { hasSystemd, systemctl, unitArgument, unitString } from './systemd.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { peerUid } from './tcp-sockets.ts';
 export { isInstalled, missingPackages, toolEnvironment } from './tools.ts';

@@ -13,3 +13,8 @@ export async function systemctl(...args: readonly string[]): Promise<string> {
   if (code !== 0) throw new OperatingError('SYSTEMD_FAILED', `systemctl ${args.join(' ')} failed: ${stderr.trim()}`);
   return stdout.trim();
 }
+
+/** Quotes as systemd.syntax(7) says, and escapes specifiers. */
+export const unitString = (text: string): string => JSON.stringify(text).replaceAll('%', '%%');
+/** For an argument of `ExecStart`, in which variables would be expanded. */
+export const unitArgument = (text: string): string => unitString(text).replaceAll('$', '$$$$');

@@ -16,7 +16,7 @@ import {
   stateDirectoryAt,
 } from '@flotilla/cluster';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
-import { entriesOf, nearestStateBase } from '../terminal/project.ts';
+import { entriesOf, localClusters, nearestStateBase } from '../terminal/project.ts';
 
 export interface ClusterChoice {
   readonly stateDir: string;
@@ -26,7 +26,7 @@ export interface ClusterChoice {
 
 /** @throws OperatingError `NOT_UP`, `AMBIGUOUS_CLUSTER`, `MACHINE_HIDDEN` */
 export function chooseRunning(choice: ClusterChoice): RunningCluster {
-  const name = choice.cluster ?? (choice.config === undefined ? undefined : loadClusterConfig(choice.config).name);
+  const name = namedCluster(choice);
   const up = `${ownCommand} up${name === undefined ? '' : flagToStart(name, choice)}${stateFlag(choice.stateDir)}`;
   if (name !== undefined) {
     const running = readRunning(stateDirectory(name, choice.stateDir).running);
@@ -40,6 +40,20 @@ export function chooseRunning(choice: ClusterChoice): RunningCluster {
   if (all.length === 1) return only;
   const names = all.map(({ cluster }) => cluster).join(', ');
   throw new OperatingError('AMBIGUOUS_CLUSTER', `several clusters are up (${names}): choose one with --cluster NAME`);
+}
+
+/** Like `chooseRunning`, but also finds a cluster that is down, if it is named or the only one. */
+export function chooseLocalState(choice: ClusterChoice): StateDirectory {
+  const name = namedCluster(choice);
+  const [first, second] = localClusters(choice.stateDir).filter((one) => one === (name ?? one));
+  return stateDirectory(
+    first !== undefined && second === undefined ? first : chooseRunning(choice).cluster,
+    choice.stateDir,
+  );
+}
+
+function namedCluster({ cluster, config }: ClusterChoice): string | undefined {
+  return cluster ?? (config === undefined ? undefined : loadClusterConfig(config).name);
 }
 
 function flagToStart(name: string, { config, stateDir }: ClusterChoice): string {
@@ -140,7 +154,7 @@ export function remoteKubeconfig(choice: KubeconfigChoice): string | undefined {
   return resolve(named).startsWith(`${resolve(choice.stateDir)}/`) ? undefined : named;
 }
 
-function machineKubeconfig(choice: ClusterChoice): string | undefined {
+export function machineKubeconfig(choice: ClusterChoice): string | undefined {
   const kubeconfig = chooseMachine(choice)?.kubeconfig;
   if (kubeconfig === undefined || existsSync(kubeconfig)) return kubeconfig;
   throw new OperatingError(

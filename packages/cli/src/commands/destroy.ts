@@ -1,7 +1,7 @@
 /** `flotilla destroy`: stops a local cluster, and removes its state. */
 import { createInterface } from 'node:readline';
-import { OperatingError, systemClock } from '@flotilla/base';
-import { readRunning, stateDirectory } from '@flotilla/cluster';
+import { OperatingError, messageOf, systemClock } from '@flotilla/base';
+import { readRunning, removeRegistrations, stateDirectory } from '@flotilla/cluster';
 import { destroyState } from '@flotilla/cluster/maintenance';
 import { pathWord } from '../terminal/hints.ts';
 import { localClusters } from '../terminal/project.ts';
@@ -22,6 +22,9 @@ export async function runDestroy(options: DestroyOptions): Promise<string> {
   const state = stateDirectory(cluster, stateDir);
   if (!yes) await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(state.root)})`);
   if (readRunning(state.running)) await runDown({ stateDir, cluster }, systemClock);
+  await removeRegistrations(state).catch((error: unknown) =>
+    process.stderr.write(`Warning: a kubeconfig or a service may still name this cluster: ${messageOf(error)}\n`),
+  );
   await destroyState(state, systemClock);
   return cluster;
 }

@@ -1,7 +1,8 @@
 /** `flotilla down`: asks the supervisor of a cluster to stop it, and waits until it has. */
+import { basename } from 'node:path';
 import { type Clock, OperatingError, codeOf, sleep } from '@flotilla/base';
-import { processIdentity } from '@flotilla/cluster';
-import { type ClusterChoice, chooseMachine, chooseRunning } from './choose-cluster.ts';
+import { processIdentity, readRunning, uninstallService } from '@flotilla/cluster';
+import { type ClusterChoice, chooseLocalState, chooseMachine, chooseRunning } from './choose-cluster.ts';
 
 const deadlineMs = 10_000;
 
@@ -25,6 +26,14 @@ export async function runDown(choice: ClusterChoice, clock: Clock): Promise<stri
     await sleep(clock, 20);
   }
   return cluster;
+}
+
+/** `flotilla down --service`. @returns a sentence for the user */
+export async function removeService(choice: ClusterChoice, clock: Clock): Promise<string> {
+  const state = chooseLocalState(choice);
+  const cluster = basename(state.root);
+  if (readRunning(state.running)) await runDown({ ...choice, cluster }, clock);
+  return `cluster ${cluster} is down, and ${(await uninstallService(state)) ? 'its service is removed' : 'has no service'}`;
 }
 
 function askToStop(pid: number): void {

@@ -14,18 +14,20 @@ import {
   type Progress,
   tuneForSupervisor,
   shellQuote,
+  refreshRegistrations,
   withLocalCluster,
   writeLastStart,
 } from '@flotilla/cluster';
 import { readRegistrySettings } from '@flotilla/oci';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
-import type { StartRequest } from '../local/start-request.ts';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
 import { nearestStateBase } from '../terminal/project.ts';
 import { type LiveScreen, type Screen, createLiveScreen } from '../terminal/screen.ts';
 import { flagsToChoose } from './choose-cluster.ts';
 import { detachedVariable } from './up-detached.ts';
+import type { StartRequest } from './up-request.ts';
+import { serviceSpec } from './up-service.ts';
 
 export interface UpCommandOptions extends StartRequest {
   readonly stateDir: string;
@@ -73,6 +75,11 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
       },
       async (cluster) => {
         writeLastStart(cluster.state, options.start);
+        await refreshRegistrations(serviceSpec(cluster.state, env)).catch((error: unknown) =>
+          screen.print(
+            `Warning: \`list\`, a merged kubeconfig or the service may miss this cluster: ${messageOf(error)}`,
+          ),
+        );
         const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
@@ -147,6 +154,8 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   const { startDashboardProxy } = await import('./dashboard-proxy.ts');
   const proxy = await startDashboardProxy(state.kubeconfig);
   const dashboard = `Dashboard: ${proxy.link}`;
+  // A service has no parent to tell. `up --service` reads this output as far as the line of the logs.
+  if (cluster.failure && options.env[detachedVariable] === 'service') screen.print(`flotilla: ${cluster.failure}`);
   screen.print(['', greeting, '', ...steps, '', dashboard, logs].join('\n'));
   const warnings = cluster.failure === undefined || isDetached(options.env) ? [] : [`! ${cluster.failure}`];
   for (const warning of warnings) screen.print(warning);
@@ -162,7 +171,10 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
 }
 
 /** Returns the commands to type next, a line each. The live view keeps them in sight, so they are few. */
-function nextSteps({ name, state }: ShownCluster, { stateDir, env, apply }: ShowOptions): readonly string[] {
+export function nextSteps(
+  { name, state }: Pick<ShownCluster, 'name' | 'state'>,
+  { stateDir, env, apply }: Pick<ShowOptions, 'stateDir' | 'env' | 'apply'>,
+): readonly string[] {
   const flags = flagsToChoose({ cluster: name, stateDir, env });
   const get = `get ${apply === undefined ? 'nodes' : 'pods'}`;
   return [

@@ -19,6 +19,8 @@ import { addComposeCommands } from './compose.ts';
 import type { ProgramContext } from '../commands/context.ts';
 import { addDashboardCommand } from './dashboard.ts';
 import { addImageCommands } from './image.ts';
+import type { KubeconfigFlags } from '../commands/kubeconfig.ts';
+import type { ListFlags } from '../commands/list.ts';
 import { addMachineCommands } from './machine.ts';
 import { addNodeCommands } from './node.ts';
 import { addSchedulingCommands } from './scheduling.ts';
@@ -75,13 +77,30 @@ export function createProgram(context: ProgramContext): Command {
   return program;
 }
 
-function addLocalCommands(program: Command, { screen }: ProgramContext): void {
+function addLocalCommands(program: Command, context: ProgramContext): void {
+  const { screen } = context;
   withNamedChoice(program.command('down'))
     .description('stop a cluster')
-    .action(async (choice: ClusterChoice) => {
-      const { runDown } = await import('../commands/down.ts');
-      screen.write(`cluster ${await runDown(choice, systemClock)} is down\n`);
+    .option('--service', 'also remove the service of `up --service`')
+    .action(async (flags: ClusterChoice & { service?: boolean }) => {
+      const { removeService, runDown } = await import('../commands/down.ts');
+      if (flags.service === true) screen.write(`${await removeService(flags, systemClock)}\n`);
+      else screen.write(`cluster ${await runDown(flags, systemClock)} is down\n`);
     });
+  withState(program.command('list'))
+    .description('list your clusters, in all directories')
+    .addOption(new Option('-o, --output <format>', 'output format').choices(['json']))
+    .action(async (flags: ListFlags) => screen.write(`${(await import('../commands/list.ts')).listText(flags)}\n`));
+  withNamedChoice(program.command('kubeconfig'))
+    .description("print a cluster's kubeconfig, or merge it into yours")
+    .option(
+      '--merge [file]',
+      'add its context to this file (default: $KUBECONFIG, or ~/.kube/config), and switch to it',
+    )
+    .option('--keep-context', 'do not switch the current context')
+    .action(async (flags: KubeconfigFlags) =>
+      (await import('../commands/kubeconfig.ts')).runKubeconfig(flags, context),
+    );
   withState(program.command('destroy [name]'))
     .description('stop a cluster, and remove its objects and volumes')
     .option('-y, --yes', 'do not ask for confirmation')

@@ -2,12 +2,13 @@
 import { configFileOf, maxNodes } from '@flotilla/cluster';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { ProgramContext } from '../commands/context.ts';
-import { tellParent, upDetached } from '../commands/up-detached.ts';
-import { type StartFlags, startRequestOf } from '../local/start-request.ts';
+import { detachedVariable, tellParent, upDetached } from '../commands/up-detached.ts';
+import { type StartFlags, startRequestOf } from '../commands/up-request.ts';
+import { takeServiceFlags, upAsService } from '../commands/up-service.ts';
 import { withState } from './cluster-flags.ts';
 
 interface UpFlags extends StartFlags {
-  readonly apply?: string | undefined;
+  readonly service?: boolean;
   readonly detach?: boolean;
 }
 
@@ -29,14 +30,23 @@ export function addUpCommand(program: Command, context: ProgramContext): void {
     .option('--no-registries', 'forget the last --registries')
     .option('--apply <file>', 'manifest to apply once the cluster is ready')
     .option('--detach', 'return when the cluster is ready, and leave it running')
+    .option('--service', 'like --detach, and start it again after a reboot (a systemd user unit or a launchd agent)')
     .addHelpText('after', '\nA cluster remembers --nodes, --members, --config and --registries.')
-    .action((flags: UpFlags) => up(flags, context));
+    .action((flags: UpFlags) => up({ ...flags, ...takeServiceFlags(flags, context.env) }, context));
 }
 
 async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
   const request = startRequestOf(flags);
-  if (flags.detach === true) return upDetached(request.state, context.screen.write);
-  const { runUp } = await import('../commands/up.ts');
+  if (flags.detach === true && flags.service !== true) return upDetached(request.state, context.screen.write);
+  const { nextSteps, runUp } = await import('../commands/up.ts');
+  if (flags.service === true) {
+    const { state, config } = request;
+    const env = { ...context.env, [detachedVariable]: 'service' };
+    return upAsService(state, flags, {
+      ...context,
+      nextSteps: () => nextSteps({ state, name: config.name }, { ...flags, env }),
+    });
+  }
   return runUp({ ...flags, ...request, ...context, onReady });
 }
 

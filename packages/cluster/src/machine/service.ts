@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { codeOf, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
+import { hasSystemd, systemctl, toolEnvironment, unitArgument, unitString } from '@flotilla/linux';
 import { packageFiles } from '../package-files.ts';
 import { processIdentity } from '../state/process-identity.ts';
 import { readRunning } from '../state/running-file.ts';
@@ -97,12 +97,8 @@ export async function stopMachine({ state, clock }: Pick<MachineContext, 'state'
 }
 
 function hasUnit({ root }: StateDirectory): boolean {
-  return existsSync(unitFile) && readFileSync(unitFile, 'utf8').includes(` --state-dir ${argument(root)}\n`);
+  return existsSync(unitFile) && readFileSync(unitFile, 'utf8').includes(` --state-dir ${unitArgument(root)}\n`);
 }
-
-/** Quotes as systemd.syntax(7) says, and escapes specifiers. */
-const quoted = (text: string): string => JSON.stringify(text).replaceAll('%', '%%');
-const argument = (text: string): string => quoted(text).replaceAll('$', '$$$$');
 
 function unitText({ root }: Pick<StateDirectory, 'root'>): string {
   return `# Written by \`flotilla init\` or \`flotilla join\`. Change it with \`systemctl edit flotilla\`.
@@ -110,14 +106,14 @@ function unitText({ root }: Pick<StateDirectory, 'root'>): string {
 Description=Flotilla
 Wants=network-online.target
 After=network-online.target containerd.service
-RequiresMountsFor=${quoted(root)}
+RequiresMountsFor=${unitString(root)}
 StartLimitIntervalSec=0
 
 [Service]
 Type=exec
 SyslogIdentifier=flotilla
 EnvironmentFile=-/etc/default/flotilla
-ExecStart=${quoted(process.execPath)} ${argument(packageFiles.command)} resume --state-dir ${argument(root)}
+ExecStart=${unitString(process.execPath)} ${unitArgument(packageFiles.command)} resume --state-dir ${unitArgument(root)}
 Restart=always
 RestartSec=1
 # The supervisor stops its own processes in order. Pods are in a cgroup beside the unit's, and keep running.

@@ -23,6 +23,7 @@
  *   kept-world.json      the processes that hold the cluster namespaces, with `nodes.keepPods`
  *   running.json         the supervisor and its processes, while they run
  *   up.json              the flags of the last `flotilla up`
+ *   registrations.json   the user's kubeconfigs and service that name this cluster
  *   members.json         the names of a local cluster's members
  *   nodes.json           the nodes that `flotilla node` has added, stopped or removed; `removed-nodes` in older versions
  *   machine.json         a host's role, name and address, and the format version of this directory
@@ -58,6 +59,7 @@ export interface StateDirectory {
   readonly generation: string;
   readonly snapshots: string;
   readonly lastStart: string;
+  readonly registrations: string;
   readonly members: string;
   readonly nodeChanges: string;
   readonly removedNodes: string;
@@ -111,6 +113,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     generation: join(root, 'generation'),
     snapshots: join(root, 'snapshots'),
     lastStart: join(root, 'up.json'),
+    registrations: join(root, 'registrations.json'),
     members: join(root, 'members.json'),
     nodeChanges: join(root, 'nodes.json'),
     removedNodes: join(root, 'removed-nodes'),

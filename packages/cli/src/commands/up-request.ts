@@ -23,6 +23,8 @@ export interface StartFlags extends ClusterSize {
   readonly config?: string | undefined;
   /** Overrides `images.registries` of the config. False forgets the last one. */
   readonly registries?: string | false | undefined;
+  /** A manifest to apply once the cluster is ready. It is not remembered. */
+  readonly apply?: string | undefined;
 }
 
 export interface StartRequest {

@@ -1,0 +1,41 @@
+/** The list of a user's local clusters: a link to each state directory, in `~/.local/state/flotilla/clusters`. */
+import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { codeOf } from '@flotilla/base';
+import { contextNameOf } from '../state/context-name.ts';
+import { type StateDirectory, stateDirectoryAt } from '../state/state-directory.ts';
+
+const directory = (): string =>
+  join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local/state'), 'flotilla/clusters');
+const links = (): readonly string[] =>
+  existsSync(directory()) ? readdirSync(directory()).map((name) => join(directory(), name)) : [];
+const leadsToCluster = (link: string): boolean => existsSync(stateDirectoryAt(link).pki);
+
+export function listedClusters(): readonly StateDirectory[] {
+  return links()
+    .filter(leadsToCluster)
+    .map((link) => stateDirectoryAt(realpathSync(link)));
+}
+
+/** Also drops the clusters that are gone. One that was moved is listed again at its next start. */
+export function addToList(state: StateDirectory): void {
+  mkdirSync(directory(), { recursive: true, mode: 0o700 });
+  for (const link of links()) if (!leadsToCluster(link)) removeLink(link);
+  const link = join(directory(), contextNameOf(state));
+  if (!existsSync(link)) symlinkSync(realpathSync(state.root), link);
+}
+
+export function removeFromList(state: StateDirectory): void {
+  const link = join(directory(), contextNameOf(state));
+  if (existsSync(link)) removeLink(link);
+}
+
+function removeLink(link: string): void {
+  try {
+    unlinkSync(link);
+  } catch (error) {
+    // Another cluster that starts was quicker.
+    if (codeOf(error) !== 'ENOENT') throw error;
+  }
+}
