@@ -34,6 +34,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'cluster/membership-process.long.test.ts',
       'containerd-runtime.long.test.ts',
       'containers/comparison.long.test.ts',
+      'daily-clusters.long.test.ts',
       'dashboard.long.test.ts',
       'failover/fences.test.ts',
       'flotilla-brain.test.ts',
@@ -52,6 +53,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'second-day.long.test.ts',
       'small-disk.test.ts',
       'test/chaos/chaos.long.test.ts',
+      'user-service.long.test.ts',
     ],
   },
   // Its images of PostgreSQL, MongoDB and a JVM have several hundred MB.

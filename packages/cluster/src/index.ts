@@ -65,4 +65,4 @@ export {
   serviceOf,
   uninstallService,
 } from './user/registrations.ts';
-export { type ServiceSpec, userService } from './user/user-service.ts';
+export type { ServiceSpec } from './user/user-service.ts';

@@ -88,6 +88,26 @@ scheduler: 2
   t.end();
 });
 
+void t.test('nodes may be a number, or have labels and taints, which are checked', (t) => {
+  const withNodes = (nodes: string): string => small.replace('[{ name: n }]', nodes);
+  const nodesOf = (nodes: string) => parseClusterConfig(withNodes(nodes), 'test.yaml').kubelets;
+  t.same(
+    nodesOf('2').map(({ name }) => name),
+    ['node-1', 'node-2'],
+  );
+  t.same(nodesOf("[{ taints: ['a.io/b=c:NoSchedule', { key: d, effect: NoExecute }] }]")[0]?.taints, [
+    { key: 'a.io/b', value: 'c', effect: 'NoSchedule' },
+    { key: 'd', value: '', effect: 'NoExecute' },
+  ]);
+  t.match(problemsOf(withNodes('[{ labels: { a b: c, d: true, kubernetes.io/os: x }, taints: [gpu] }]')), [
+    /must be a key such as/,
+    /labels\.d must be a string/,
+    /is set by the kubelet/,
+    /taints\[0\]\.effect must be one of NoSchedule/,
+  ]);
+  t.end();
+});
+
 void t.test('each unknown or malformed field is named', (t) => {
   t.match(problemsOf(`${small}one: 1\ntwo: 2`), [/:7: one is not known/, /:8: two is not known/]);
   t.same(problemsOf(small.replace('{ name: n }', '{ port: 1.5 }')), [

@@ -28,8 +28,8 @@ export interface UserService {
   uninstall(): Promise<void>;
 }
 
-export function userService(name: string, platform = process.platform): UserService {
-  return platform === 'darwin' ? launchAgent(name) : systemdUnit(name);
+export function userService(name: string): UserService {
+  return process.platform === 'darwin' ? launchAgent(name) : systemdUnit(name);
 }
 
 /** Whether it is installed for a state directory that is no longer there. */
