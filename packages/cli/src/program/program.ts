@@ -111,7 +111,7 @@ function addLocalCommands(program: Command, context: ProgramContext): void {
   program
     .command('doctor')
     .description('check what this machine allows, and show how to fix what it lacks')
-    .action(async () => (await import('../commands/doctor.ts')).runDoctor({ screen, env, signal }));
+    .action(async () => (await import('../commands/doctor.ts')).runDoctor(context));
 }
 
 function addStatusCommand(program: Command, { screen, env, signal }: ProgramContext): void {
