@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { OperatingError, messageOf } from '@flotilla/base';
 import { missingTools } from '#e2e/support/tools.js';
+import { programPath } from '#tools/programs.js';
 import { describeMachine } from '../report.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
 import { catalog } from './catalog.ts';
@@ -31,7 +32,7 @@ const usage = `usage: main.js [options] [${Object.keys(catalog).join('|')}]…
   --runs N          rounds of each side (default: 5)
   --seconds S       of load in a round (default: 3)
   --node PATH       the Node that runs our members (default: this one); given again: another pass with that one
-  --peer-etcd PATH  the etcd beside it (default: the one on the PATH)
+  --peer-etcd PATH  the etcd beside it (default: etcd 3.7, which \`make bench\` builds)
   --out FILE        keep the samples of this pass there, also when it is not a whole one`;
 
 /** @throws OperatingError `BENCH_USAGE` */
@@ -44,7 +45,7 @@ function parseOrder(args: readonly string[]): Order {
         runs: { type: 'string', default: '5' },
         seconds: { type: 'string', default: '3' },
         node: { type: 'string', multiple: true },
-        'peer-etcd': { type: 'string', default: 'etcd' },
+        'peer-etcd': { type: 'string', default: programPath('etcd') },
         out: { type: 'string' },
       },
       allowPositionals: true,

@@ -1,4 +1,4 @@
-/** The walk of the README, command by command, with the kubectl and etcdctl of the machine. */
+/** The walk of docs/running.md, command by command, with the kubectl and etcdctl of the machine. */
 import { X509Certificate } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import type { CertificateSigningRequest, Node } from '@flotilla/api';
