@@ -4,6 +4,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { connect } from 'node:tls';
 import t from 'tap';
 import { events, forbidden, leases, nodes, pods, services } from '@flotilla/api';
 import { directoryUsageOf } from '@flotilla/linux';
@@ -190,6 +191,14 @@ t.test('the server wants a certificate of the cluster', async (t) => {
   t.equal((await bench.get('/nothing')).status, 404);
   const { kind, items } = JSON.parse((await bench.get('/pods')).text) as Readonly<Record<string, unknown>>;
   t.strictSame({ kind, items }, { kind: 'PodList', items: [] });
+});
+
+t.test('the server keeps an idle connection for longer than the API server does', async (t) => {
+  const { port } = (await openKubelet(t)).kubelet;
+  const socket = connect({ host: '127.0.0.1', port, ca: (await testCertificates()).ca });
+  socket.write('GET /healthz HTTP/1.1\r\nHost: kubelet\r\n\r\n');
+  t.match(String(await once(socket, 'data')), 'Keep-Alive: timeout=90');
+  socket.destroy();
 });
 
 t.test('logs are served whole, in part, with times, and as they come', async (t) => {

@@ -1,16 +1,11 @@
 /** Forwards a request to another server, and its answer to the client, as streams. If the protocol changes, it joins both connections. */
-import {
-  type ClientRequest,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-  type RequestOptions,
-  request as httpRequest,
-} from 'node:http';
+import { type ClientRequest, type IncomingHttpHeaders, type RequestOptions, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { type Duplex, Readable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import { serviceUnavailable } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
+import { sendRequest } from '../egress/send-request.ts';
 import type { Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import { isTakenOver } from '../http/upgrade.ts';
 
@@ -48,23 +43,25 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
   const { request, method, signal } = exchange;
   const isUpgrade = isTakenOver(request);
   const { scheme, headers, isBelieved, rejectsRedirects = false, ...options } = destination;
-  const call = (scheme === 'https' ? httpsRequest : httpRequest)({
-    ...options,
-    method,
-    signal,
-    headers: {
-      ...passedOn(request.headers, isBelieved),
-      ...headers,
-      ...(isUpgrade && { connection: 'Upgrade', upgrade: request.headers.upgrade }),
-    },
-  });
-  const answered = answerOf(call);
-  if (isUpgrade) {
-    // No body follows, so the other server would take the next request on this connection for it.
-    if (call.hasHeader('content-length')) call.setHeader('content-length', 0);
-    call.end();
-  } else pipeline(Readable.from(framedBody(request, call)), call).catch((error: Error) => call.destroy(error));
-  const { response, connection } = await answered;
+  const open = (): ClientRequest =>
+    (scheme === 'https' ? httpsRequest : httpRequest)({
+      ...options,
+      method,
+      signal,
+      headers: {
+        ...passedOn(request.headers, isBelieved),
+        ...headers,
+        ...(isUpgrade && { connection: 'Upgrade', upgrade: request.headers.upgrade }),
+      },
+    });
+  const writeBody = (call: ClientRequest): void => {
+    if (isUpgrade) {
+      // No body follows, so the other server would take the next request on this connection for it.
+      if (call.hasHeader('content-length')) call.setHeader('content-length', 0);
+      call.end();
+    } else pipeline(Readable.from(framedBody(request, call)), call).catch((error: Error) => call.destroy(error));
+  };
+  const { response, connection } = await sendRequest(open, writeBody).catch(unreachable);
   const { statusCode = 502 } = response;
   const mayNotLeadAway = isUpgrade || (rejectsRedirects && response.headers.location !== undefined);
   if (mayNotLeadAway && statusCode >= 300 && statusCode < 400) {
@@ -97,27 +94,15 @@ async function* framedBody(body: Exchange['request'], call: ClientRequest): Asyn
 /** Asks another server to change the protocol. Returns undefined if it refuses. @throws ApiError ServiceUnavailable */
 export async function upgradedConnection({ scheme, headers, ...options }: Destination): Promise<Duplex | undefined> {
   const send = scheme === 'https' ? httpsRequest : httpRequest;
-  const call = send({ ...options, method: 'POST', headers: { ...headers, connection: 'Upgrade' } });
-  const { response, connection } = await answerOf(call.end());
+  const open = (): ClientRequest =>
+    send({ ...options, method: 'POST', headers: { ...headers, connection: 'Upgrade' } });
+  const { response, connection } = await sendRequest(open).catch(unreachable);
   if (!connection) response.destroy();
   return connection;
 }
 
-interface Answered {
-  readonly response: IncomingMessage;
-  /** The connection to the other server, when that server changes the protocol. */
-  readonly connection?: Duplex;
-}
-
-function answerOf(call: ClientRequest): Promise<Answered> {
-  return new Promise((resolve, reject) => {
-    call.once('error', (error) => reject(serviceUnavailable(`error trying to reach service: ${messageOf(error)}`)));
-    call.once('response', (response) => resolve({ response }));
-    call.once('upgrade', (response, connection, head) => {
-      if (head.length > 0) connection.unshift(head);
-      resolve({ response, connection });
-    });
-  });
+function unreachable(error: unknown): never {
+  throw serviceUnavailable(`error trying to reach service: ${messageOf(error)}`);
 }
 
 function passedOn(headers: IncomingHttpHeaders, isBelieved?: Destination['isBelieved']): Headers {

@@ -5,6 +5,7 @@ import { type Node, type Pod, badRequest, internalError, notFound, serviceUnavai
 import { messageOf } from '@flotilla/base';
 import type { ClusterDial } from '../egress/dial.ts';
 import { type AgentTls, secureAgent } from '../egress/secure-agent.ts';
+import { sendRequest } from '../egress/send-request.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { RequestContext } from '../registry/request.ts';
 
@@ -69,15 +70,16 @@ export function createKubeletAccess(
       // Served from the cache, which may lack a new node.
       return addressAt('0').catch(() => addressAt(''));
     },
-    get: ({ host, port }, { path, signal, skipsVerification }) =>
-      new Promise((resolve, reject) => {
-        const options = { agent, host, port, path, signal, rejectUnauthorized: !skipsVerification };
-        const request = httpsRequest(options, resolve);
-        request.on('error', (error) => {
-          reject(serviceUnavailable(`the kubelet at ${host}:${port} is unreachable: ${messageOf(error)}`));
-        });
-        request.end();
-      }),
+    async get({ host, port }, { path, signal, skipsVerification }) {
+      const options = { agent, host, port, path, signal, rejectUnauthorized: !skipsVerification };
+      try {
+        const { response, connection } = await sendRequest(() => httpsRequest(options));
+        connection?.destroy();
+        return response;
+      } catch (error) {
+        throw serviceUnavailable(`the kubelet at ${host}:${port} is unreachable: ${messageOf(error)}`);
+      }
+    },
     prepare({ host, port }) {
       if (isClosed) return;
       const request = httpsRequest({ agent, host, port, path: '/healthz' }, (response) => response.resume());

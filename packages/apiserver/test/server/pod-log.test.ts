@@ -22,11 +22,16 @@ const client = cluster.client();
 /** A kubelet as far as logs go: it wants the API server's certificate, and lets the test write to those who follow. */
 const asked: string[] = [];
 const following: ServerResponse[] = [];
+const used = new WeakSet<Duplex>();
+let hangsUpOn: 'none' | 'reused' | 'all' = 'none';
 const identity = await kubelets.server([{ type: 'ip', value: '127.0.0.1' }]);
 const kubelet = createServer(
   { ...identity, ca: kubelets.ca, requestCert: true, rejectUnauthorized: true },
   (request, response) => {
     asked.push(`${String((request.socket as TLSSocket).getPeerCertificate().subject.CN)} ${request.url}`);
+    if (hangsUpOn === 'all' || (hangsUpOn === 'reused' && used.has(request.socket)))
+      return void request.socket.destroy();
+    used.add(request.socket);
     const url = new URL(request.url ?? '', 'https://kubelet');
     if (url.pathname.endsWith('/waiting'))
       response.writeHead(400).end('container "waiting" in pod "logged" is waiting to start: ContainerCreating');
@@ -66,6 +71,16 @@ t.test('a log comes from the kubelet, which is asked with our certificate', asyn
   t.equal(text, 'one\ntwo\n');
   t.match(headers['content-type'], 'text/plain');
   t.equal(asked.at(-1), 'kube-apiserver-kubelet-client /containerLogs/default/logged/main?timestamps=true&tailLines=5');
+});
+
+t.test('a read is retried if the kubelet closes an idle connection just as it is reused', async (t) => {
+  t.teardown(() => (hangsUpOn = 'none'));
+  const [log, proxied] = [`${pods}/logged/log`, '/api/v1/nodes/n1/proxy/pods'];
+  hangsUpOn = 'reused';
+  for (const path of [log, log, proxied, proxied]) t.equal((await client.get(path)).text, 'one\ntwo\n', path);
+  t.equal((await client.create(proxied, {})).code, 503, 'a write is not');
+  hangsUpOn = 'all';
+  t.match((await client.get(log)).json.message, /is unreachable: socket hang up/u, 'nor a read on a new connection');
 });
 
 t.test('a log comes over a WebSocket too, as bytes or in base64', async (t) => {

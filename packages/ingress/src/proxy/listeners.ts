@@ -40,8 +40,8 @@ export interface Listening {
 type Server = HttpServer | Http2SecureServer;
 
 const substituteOffset = 8000;
-/** The time after which a session of HTTP/2 without requests is ended. */
-const sessionIdleMs = 75_000;
+/** The time after which a connection without requests is closed, as in nginx. */
+const idleTimeoutMs = 75_000;
 const yearMs = 365 * 24 * 3600 * 1000;
 
 /** Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
@@ -59,7 +59,7 @@ export async function listen({
     notBefore: new Date(Date.now() - yearMs),
     notAfter: new Date(Date.now() + yearMs),
   });
-  const plain = createServer();
+  const plain = createServer({ keepAliveTimeout: idleTimeoutMs });
   const secure = createSecureServer({
     allowHTTP1: true,
     handshakeTimeout: tlsHandshakeTimeoutMs,
@@ -107,7 +107,7 @@ function limitStreams(session: ServerHttp2Session): void {
 
 function endWhenIdle(session: ServerHttp2Session, clock: Clock): void {
   // `close` would wait for the client to end its side. `destroy` says goodbye to the client too.
-  const wait = () => clock.after(sessionIdleMs, () => session.destroy(), { unref: true });
+  const wait = () => clock.after(idleTimeoutMs, () => session.destroy(), { unref: true });
   let idle = wait();
   let streams = 0;
   session.on('stream', (stream) => {

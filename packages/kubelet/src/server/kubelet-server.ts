@@ -59,6 +59,12 @@ export interface KubeletServer {
   close(): Promise<void>;
 }
 
+/**
+ * As in Kubernetes, and far longer than the API server keeps an idle connection. With Node's default, a client has a margin of one
+ * second: a kubelet that stalls for longer closes connections on which a request is waiting.
+ */
+const idleTimeoutMs = 90_000;
+
 /** @throws Node's own listen errors, e.g. code `EADDRINUSE` */
 export async function startKubeletServer(options: KubeletServerOptions): Promise<KubeletServer> {
   const { cert, key, clientCa } = options.tls;
@@ -72,6 +78,7 @@ export async function startKubeletServer(options: KubeletServerOptions): Promise
     handshakeTimeout: tlsHandshakeTimeoutMs,
   } as const;
   const server = createServer({ ...common, cert, key }, (request, response) => void answer(options, request, response));
+  server.keepAliveTimeout = idleTimeoutMs;
   server.on('upgrade', (request, socket: Duplex, head) => void upgrade(options, { request, socket, head }));
   const connections = limitConnections(server, { name: 'kubelet', logger: options.logger });
   server.on('secureConnection', (socket) => socket.authorized && connections.trust(socket));
