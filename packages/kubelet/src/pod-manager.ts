@@ -168,6 +168,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     runtime,
     statuses,
     cleanup,
+    metrics: options.metrics,
     clock,
     logger,
     createWorker,

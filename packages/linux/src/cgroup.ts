@@ -27,7 +27,8 @@ export interface CgroupDirectory {
 
 export type Cgroup = readonly CgroupDirectory[];
 
-const usedControllers = new Set(['cpu', 'cpuacct', 'memory', 'pids']);
+/** `io`, which v1 calls `blkio`, is only there for its counters. */
+const usedControllers = new Set(['blkio', 'cpu', 'cpuacct', 'io', 'memory', 'pids']);
 
 /** The cgroup of a process in every mounted hierarchy, from lines such as `4:cpu,cpuacct:/a` and `0::/a`. */
 export function cgroupOf(pid: number | 'self'): Cgroup {
@@ -163,7 +164,7 @@ function wordsIn(file: string): string[] {
   return readIfThere(file).split(/\s+/).filter(Boolean);
 }
 
-function readIfThere(file: string): string {
+export function readIfThere(file: string): string {
   return unlessGone(() => readFileSync(file, 'utf8'), '');
 }
 

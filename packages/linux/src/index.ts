@@ -1,4 +1,5 @@
 /** Linux primitives: processes, signals, user namespaces, mounts, atomic files. */
+export { blockIoOf } from './block-io.ts';
 export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';
 export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
 export { readJson, writeAtomically, writeJson } from './atomic-file.ts';

@@ -2,6 +2,8 @@
  * A pod's cgroup, the parent of its containers'. It limits the pod's processes, and also its memory: what a container
  * leaves in a memory-backed volume or in the pod's IPC namespace stays charged to the pod after it has exited.
  */
+import type { Clock } from '@flotilla/base';
+import { type Metrics, defaultBuckets } from '@flotilla/base/metrics';
 import type { PodSandboxConfig } from '@flotilla/cri';
 import { type Cgroup, childCgroup, childCgroupNames, readCgroupFile, writeCgroupFile } from '@flotilla/linux';
 
@@ -48,4 +50,22 @@ export function fittedLimits(pod: Cgroup): Limits {
     .map((file) => [file, sumOf(file) + overheadBytes] as const)
     .filter(([file, bytes]) => bytes > Number(readCgroupFile(pod, file) || Infinity));
   return [...weights, ...memory];
+}
+
+/** Runs an operation on a pod's cgroup. */
+export type CgroupTimer = (operation: 'create' | 'update' | 'destroy', run: () => unknown) => Promise<void>;
+
+/** The metric is the kubelet's, because in Kubernetes the kubelet manages the pods' cgroups. */
+export function cgroupTimer(metrics: Metrics | undefined, clock: Clock): CgroupTimer {
+  const durations = metrics?.histogram({
+    name: 'kubelet_cgroup_manager_duration_seconds',
+    help: "Duration of an operation on a pod's cgroup in seconds",
+    labels: ['operation_type'],
+    buckets: defaultBuckets,
+  });
+  return async (operation, run) => {
+    const startedMs = clock.monotonicMs();
+    await run();
+    durations?.with(operation).observe((clock.monotonicMs() - startedMs) / 1000);
+  };
 }

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { jobs, pods } from '@flotilla/api';
 import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { isRoot } from '@flotilla/runtime/test/support/other-users';
 import t from 'tap';
 import { skipWithout } from '../../tools/programs.ts';
 import { clientOf, kubectlOutput, pollApi } from '../support/objects.ts';
@@ -74,6 +75,8 @@ t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
     const apiServer = pages.get('apiserver/metrics');
     t.match(apiServer, /^apiserver_storage_objects\{resource="jobs.batch"\} 2$/m);
     t.match(apiServer, /^apiserver_request_total\{verb="POST",[^}]*resource="pods",subresource="binding".*"201"\} 2$/m);
+    t.match(apiServer, /^workqueue_adds_total\{name="crd_naming_condition_controller"\} [1-9]/m);
+    t.match(pages.get('kubelet/metrics'), /^kubelet_pleg_relist_duration_seconds_count [1-9]/m);
     t.match(pages.get('controllers/metrics'), /^job_controller_jobs_finished_total\{.*result="succeeded".*\} 1$/m);
     t.match(pages.get('controllers/metrics'), /^job_controller_job_pods_finished_total\{.*result="succeeded"\} 1$/m);
     t.match(pages.get('scheduler/metrics'), 'leader_election_master_status{name="kube-scheduler"} 1');
@@ -84,3 +87,13 @@ t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
     testPrometheus(t, monitored),
   );
 });
+
+if (isFullSize) {
+  const skip = missingTools('kubectl') || skipWithout('add-ons') || (!isRoot && 'needs root');
+  t.test('with cgroups, Prometheus also gets throttling and block I/O', { skip }, async (t) => {
+    const monitored = await startMonitored(t, 'sandbox of root');
+    for (const component of Object.keys(monitored.targets)) await scrape(monitored, { component, path: '/healthz' });
+    await kubectlOutput(monitored.cluster, 'get', '--raw', '/api/v1/nodes/node-1/proxy/healthz');
+    await testPrometheus(t, monitored);
+  });
+}

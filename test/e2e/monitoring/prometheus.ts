@@ -8,6 +8,7 @@ import { stringify } from 'yaml';
 import { addOnProgram } from '../../tools/programs.ts';
 import { outputOf, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';
+import { usedCgroupSeries, usedSeries } from './kube-prometheus.ts';
 import { type Monitored, freePorts, verifiable } from './targets.ts';
 
 const jobNames: Readonly<Record<string, string>> = {
@@ -41,6 +42,8 @@ const rules: Readonly<Record<string, string>> = {
   scheduling_algorithm: p99('scheduler_scheduling_algorithm_duration_seconds', 'kube-scheduler'),
   work_queues: p99('workqueue_queue_duration_seconds', 'kube-controller-manager'),
   pod_workers: `histogram_quantile(0.99, sum by (instance, le) (rate(kubelet_pod_worker_duration_seconds_bucket{metrics_path="/metrics"}[5m]))) * on (instance) group_left (node) kubelet_node_name{metrics_path="/metrics"} < 60`,
+  relists: p99('kubelet_pleg_relist_duration_seconds', 'kubelet'),
+  relist_intervals: p99('kubelet_pleg_relist_interval_seconds', 'kubelet'),
   runtime_operations: p99('kubelet_runtime_operations_duration_seconds', 'kubelet'),
   kubelet_certificate: 'kubelet_certificate_manager_client_ttl_seconds > 604800',
   container_memory:
@@ -51,6 +54,9 @@ const rules: Readonly<Record<string, string>> = {
     'sum(coredns_dns_requests_total{type="A",proto="udp"}) > 0 and sum(coredns_dns_responses_total{rcode="NOERROR"}) > 0',
   health: 'count(count by (job) (kubernetes_healthcheck == 1)) == 6',
 };
+
+/** The Job `long` has written as much. */
+const diskWrites = 'container_fs_writes_bytes_total{device=~"/dev/loop.+"} >= 1048576';
 
 function configOf({ targets, token, caFile }: Monitored, rulesFile: string): object {
   const scrapes = Object.entries(targets).flatMap(([component, address]) =>
@@ -73,9 +79,11 @@ function configOf({ targets, token, caFile }: Monitored, rulesFile: string): obj
 }
 
 export async function testPrometheus(t: Test, monitored: Monitored): Promise<void> {
-  const { cluster } = monitored;
+  const { cluster, hasCgroups } = monitored;
   const [configFile, rulesFile] = [join(cluster.directory, 'prometheus.yaml'), join(cluster.directory, 'rules.yaml')];
-  const recorded = Object.entries(rules).map(([name, expr]) => ({ record: `check:${name}`, expr }));
+  const series = [...usedSeries, ...(hasCgroups ? [...usedCgroupSeries, diskWrites] : [])];
+  const counts = series.map((selector, index) => [`series_${index}`, `count(${selector})`] as const);
+  const recorded = [...Object.entries(rules), ...counts].map(([name, expr]) => ({ record: `check:${name}`, expr }));
   writeFileSync(rulesFile, stringify({ groups: [{ name: 'checks', rules: recorded }] }));
   writeFileSync(configFile, stringify(configOf(monitored, rulesFile)));
   const address = `127.0.0.1:${(await freePorts(1)).join()}`;
@@ -95,7 +103,7 @@ export async function testPrometheus(t: Test, monitored: Monitored): Promise<voi
 
   const withoutResult = async (): Promise<readonly string[]> => {
     const names = await tryFetchText(`http://${address}/api/v1/label/__name__/values`);
-    return Object.keys(rules).filter((name) => !names.includes(`"check:${name}"`));
+    return recorded.filter(({ record }) => !names.includes(`"${record}"`)).map(({ expr }) => expr);
   };
   let missing = await withoutResult();
   // Rates need activity between two scrapes.

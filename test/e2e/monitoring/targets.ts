@@ -1,12 +1,15 @@
 /** A cluster in which every component serves metrics, with a workload, and the way to each of them. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
-import { dirname, join } from 'node:path';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { nodes } from '@flotilla/api';
+import { childCgroup, createCgroup, delegatedCgroup, removeCgroup, writeCgroupFile } from '@flotilla/linux';
 import { type Cluster, type Teardown, longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
 import { apply, clientOf, kubectlOutput, serviceUrl } from '../support/objects.ts';
 
@@ -17,6 +20,7 @@ export interface Monitored {
   /** The token of a ServiceAccount with the rights that docs/monitoring.md gives Prometheus. */
   readonly token: string;
   readonly caFile: string;
+  readonly hasCgroups: boolean;
 }
 
 /** The components whose certificates the cluster's CA has issued for the addresses in `targets`. */
@@ -48,6 +52,36 @@ const rights = [
   },
 ];
 
+/** Gives the API server's work queue something to do. */
+const definition = {
+  apiVersion: 'apiextensions.k8s.io/v1',
+  kind: 'CustomResourceDefinition',
+  metadata: { name: 'widgets.example.com' },
+  spec: {
+    group: 'example.com',
+    scope: 'Cluster',
+    names: { plural: 'widgets', kind: 'Widget' },
+    versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } }],
+  },
+};
+
+/** Mounts a loop device. On cgroup v1, newer kernels count a device's I/O only once a throttle has been set for it. */
+function mountCountedDisk(t: Teardown): string {
+  const path = mkdtempSync(join(tmpdir(), 'flotilla-disk-'));
+  const script =
+    'truncate -s 16M "$0/image" && mkfs.ext4 -q "$0/image" && mount -o loop "$0/image" "$0" && mountpoint -d "$0"';
+  const device = execFileSync('sh', ['-c', script, path], { encoding: 'utf8' }).trim();
+  t.teardown(async () => {
+    execFileSync('umount', ['--lazy', path]);
+    rmSync(path, { recursive: true });
+  });
+  const cgroup = childCgroup(delegatedCgroup(), basename(path));
+  createCgroup(cgroup);
+  writeCgroupFile(cgroup, 'blkio.throttle.read_bps_device', `${device} 0`);
+  removeCgroup(cgroup);
+  return path;
+}
+
 function localVolume(path: string): readonly object[] {
   const common = { accessModes: ['ReadWriteOnce'], storageClassName: '' };
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'Exists' }];
@@ -64,26 +98,33 @@ function localVolume(path: string): readonly object[] {
   ];
 }
 
-function job(name: string, script: string): object {
+function job(name: string, script: string, volumeMounts: readonly object[] = []): object {
   const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
   const resources = { requests: { cpu: '10m' }, limits: { cpu: '200m' } };
-  const containers = [{ name: 'main', image: 'none', command: ['sh', '-c', script], resources }];
+  const containers = [{ name: 'main', image: 'none', command: ['sh', '-c', script], resources, volumeMounts }];
   const spec = { restartPolicy: 'Never', terminationGracePeriodSeconds: 0, containers, volumes };
   return { apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec: { template: { spec } } };
 }
 
-export async function startMonitored(t: Teardown, runtime: 'process' | 'sandbox'): Promise<Monitored> {
+export async function startMonitored(t: Teardown, kind: 'process' | 'sandbox' | 'sandbox of root'): Promise<Monitored> {
+  const hasCgroups = kind === 'sandbox of root';
+  const disk = hasCgroups ? mountCountedDisk(t) : undefined;
   const [scheduler = 0, controllers = 0, proxy = 0] = await freePorts(3);
   const dns = 9153;
-  const isSandbox = runtime === 'sandbox';
+  const isSandbox = kind !== 'process';
   const metricsPorts = { 'scheduler-1': scheduler, 'controllers-1': controllers, 'node-1-proxy': proxy };
   const cluster = await startCluster(t, {
     ...smallCluster,
     ...longTimeouts,
-    runtime,
+    runtime: isSandbox ? 'sandbox' : 'process',
+    keepsRoot: hasCgroups,
     metricsPorts: isSandbox ? { ...metricsPorts, 'dns-1': dns } : metricsPorts,
   });
-  await apply(cluster, ...rights, ...localVolume(cluster.directory), job('short', 'true'), job('long', 'sleep 3600'));
+  const write = 'dd if=/dev/zero of=/data/file bs=1M count=1 oflag=direct';
+  const long = hasCgroups
+    ? job('long', `${write}; sleep 3600`, [{ name: 'data', mountPath: '/data' }])
+    : job('long', 'sleep 3600');
+  await apply(cluster, ...rights, definition, ...localVolume(disk ?? cluster.directory), job('short', 'true'), long);
   const { status } = await (await clientOf(cluster)).resource(nodes).get({ name: 'node-1' });
   const node = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '';
   const reach = async (name: string, address: string, port = 0): Promise<string> =>
@@ -97,7 +138,7 @@ export async function startMonitored(t: Teardown, runtime: 'process' | 'sandbox'
     ...(isSandbox && { dns: await reach('dns', '10.243.0.2', dns) }),
   };
   const token = (await kubectlOutput(cluster, 'create', 'token', 'prometheus')).trim();
-  return { cluster, targets, token, caFile: join(dirname(cluster.kubeconfig), 'pki', 'ca.crt') };
+  return { cluster, targets, token, hasCgroups, caFile: join(dirname(cluster.kubeconfig), 'pki', 'ca.crt') };
 }
 
 /** Makes an address of the nodes' network reachable from this machine, as docs/monitoring.md says. */

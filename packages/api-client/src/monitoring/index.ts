@@ -1,5 +1,5 @@
 /** Kubernetes' component metrics and health checks, as `@flotilla/api-client/monitoring`. */
-export { type WorkQueueMetrics, clientMetrics, workQueueMetrics } from './client-metrics.ts';
+export { clientMetrics } from './client-metrics.ts';
 export {
   type DelegatedAccess,
   type RequestedAccess,

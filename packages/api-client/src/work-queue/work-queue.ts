@@ -12,6 +12,7 @@
  */
 import { type Backoff, type BackoffOptions, type Clock, type Randomness, type Timer } from '@flotilla/base';
 import { createBackoff, systemClock, systemRandomness } from '@flotilla/base';
+import type { QueueObserver } from '@flotilla/base/metrics';
 
 export interface WorkQueueOptions {
   readonly clock?: Clock;
@@ -19,14 +20,6 @@ export interface WorkQueueOptions {
   /** The per-key retry backoff. Default: 5 ms to 1,000 s. */
   readonly backoff?: BackoffOptions;
   readonly observer?: QueueObserver;
-}
-
-/** Follows the keys through a queue, for metrics. */
-export interface QueueObserver {
-  added(): void;
-  retried(): void;
-  taken(waitedMs: number): void;
-  done(workedMs: number): void;
 }
 
 export interface WorkQueue {

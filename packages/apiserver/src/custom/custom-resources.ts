@@ -1,5 +1,6 @@
 /** Custom resources at run time: the server watches their definitions, serves them, and writes their status. */
 import type { Clock, Logger, TaskGroup } from '@flotilla/base';
+import type { Metrics } from '@flotilla/base/metrics';
 import { type ConversionOf, type LiveKinds, plainConversion, serviceUnavailable, unknownResource } from '@flotilla/api';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
@@ -24,6 +25,7 @@ export function serveCustomResources(options: {
   readonly kinds: LiveKinds;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly metrics: Metrics;
   readonly tasks: TaskGroup;
   /** The context of writes that the server makes by itself. */
   readonly context: WriteContext;

@@ -4,6 +4,7 @@
  * decision before the next: so all give a name to the same definition.
  */
 import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
+import { type Metrics, workQueueMetrics } from '@flotilla/base/metrics';
 import {
   type ConversionOf,
   type CustomResourceDefinition,
@@ -29,11 +30,14 @@ export interface StatusOptions {
   readonly conversionOf: ConversionOf;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly metrics: Metrics;
   readonly tasks: TaskGroup;
   readonly context: WriteContext;
 }
 
 const retryMs = 1_000;
+/** Kubernetes' name for the queue that does most of this work. */
+const queueName = 'crd_naming_condition_controller';
 
 export interface StatusKeeper {
   /** To be called with the names of definitions that have changed or gone. */
@@ -43,24 +47,46 @@ export interface StatusKeeper {
 export function keepStatuses(options: StatusOptions): StatusKeeper {
   const { definitions, clock, logger, tasks, context } = options;
   const { signal } = context;
-  const waiting = new Set<string>();
+  /** Name → the time since which it waits. */
+  const waiting = new Map<string, number>();
   const ending = new Set<string>();
-  let isWorking = false;
+  /** The time at which the current definition was taken; undefined while idle. */
+  let takenMs: number | undefined;
+  const queues = workQueueMetrics(options.metrics);
+  const observer = queues.observer(queueName);
+  queues.watch(queueName, {
+    get size() {
+      return waiting.size;
+    },
+    workingMs: () => (takenMs === undefined ? [] : [clock.monotonicMs() - takenMs]),
+  });
+
+  const enqueue = (name: string): void => {
+    if (waiting.has(name)) return;
+    waiting.set(name, clock.monotonicMs());
+    observer.added();
+  };
+  const retry = async (name: string): Promise<void> => {
+    observer.retried();
+    await sleep(clock, retryMs, signal);
+    enqueue(name);
+  };
 
   const work = async (): Promise<void> => {
-    isWorking = true;
-    for (const name of waiting) {
+    for (const [name, addedMs] of waiting) {
       waiting.delete(name);
+      takenMs = clock.monotonicMs();
+      observer.taken(takenMs - addedMs);
       try {
         await judge(name);
       } catch (error) {
         if (signal.aborted) break;
         logger.warn('failed to update the status of a CustomResourceDefinition', { name, error: messageOf(error) });
-        await sleep(clock, retryMs, signal);
-        waiting.add(name);
+        await retry(name);
       }
+      observer.done(clock.monotonicMs() - takenMs);
     }
-    isWorking = false;
+    takenMs = undefined;
   };
 
   /** The other definitions of the same group. A definition's name is `plural.group`. */
@@ -88,7 +114,7 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
       const isRejected = definition.status?.conditions.some(
         ({ type, status }) => type === 'NamesAccepted' && status === 'False',
       );
-      if (isRejected === true) waiting.add(definition.metadata.name);
+      if (isRejected === true) enqueue(definition.metadata.name);
     }
   };
 
@@ -105,19 +131,18 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
           name: definition.metadata.name,
           error: messageOf(error),
         });
-        await sleep(clock, retryMs, signal);
-        waiting.add(definition.metadata.name);
+        await retry(definition.metadata.name);
       } finally {
         ending.delete(uid);
       }
-      if (waiting.size > 0 && !isWorking) await work();
+      if (waiting.size > 0 && takenMs === undefined) await work();
     });
   };
 
   return {
     look(names) {
-      for (const name of names) waiting.add(name);
-      if (!isWorking) tasks.run('CRD status controller', work);
+      for (const name of names) enqueue(name);
+      if (takenMs === undefined) tasks.run('CRD status controller', work);
     },
   };
 }

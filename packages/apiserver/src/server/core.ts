@@ -256,6 +256,7 @@ function startExtensions(options: ApiServerOptions, parts: Omit<Core, keyof Exte
     kinds,
     clock,
     logger,
+    metrics,
     tasks,
     context,
     askWebhook: (client, body) => postJson({ client, body, ...limits }, { dial, reader }),

@@ -1,6 +1,7 @@
 /** The end of a definition, while others write between any two of its steps. The registry is a stand-in, so that the test sets the order. */
 import { type CustomResourceDefinition, cleanupFinalizer, conflict, plainConversion } from '@flotilla/api';
 import { createTaskGroup, systemClock } from '@flotilla/base';
+import { Metrics } from '@flotilla/base/metrics';
 import t from 'tap';
 import { type StatusOptions, keepStatuses } from '../../dist/custom/definition-status.js';
 
@@ -64,6 +65,7 @@ async function endWith(step: number, meddle: (store: Store) => void): Promise<St
     definitions: { known, learn },
     conversionOf: () => plainConversion([]),
     clock: systemClock,
+    metrics: new Metrics(),
     tasks,
     context: { signal: new AbortController().signal },
   };

@@ -122,6 +122,9 @@ export class Metrics {
   }
 }
 
+/** Go's `DefBuckets`, in seconds. */
+export const defaultBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+
 /** Like Go's `ExponentialBuckets`, with the same rounding. */
 export function exponentialBuckets(options: { start: number; factor: number; count: number }): readonly number[] {
   const bounds: number[] = [];

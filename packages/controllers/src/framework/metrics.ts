@@ -1,6 +1,5 @@
 /** The stable metrics of kube-controller-manager. They outlive a term. */
-import { workQueueMetrics } from '@flotilla/api-client/monitoring';
-import { type Metrics, exponentialBuckets } from '@flotilla/base/metrics';
+import { type Metrics, exponentialBuckets, workQueueMetrics } from '@flotilla/base/metrics';
 
 export type ControllerMetrics = ReturnType<typeof controllerMetrics>;
 

@@ -1,16 +1,30 @@
 /** The metrics of cAdvisor that CRI does not report. They are read from the cgroups, and absent for a container without one. */
 import { basename } from 'node:path';
-import type { Metric } from '@flotilla/base/metrics';
+import { type Metric, counterOf } from '@flotilla/base/metrics';
 import type { StatsService } from '@flotilla/cri';
-import { type Cgroup, cgroupOf, readCgroupFile } from '@flotilla/linux';
+import { type Cgroup, blockIoOf, cgroupOf, readCgroupFile } from '@flotilla/linux';
 
 interface LabeledContainer {
   readonly id: string;
   readonly labels: Readonly<Record<string, string>>;
 }
 
+const ioCounters = [
+  ['container_fs_reads_total', 'reads', 'Completed reads'],
+  ['container_fs_writes_total', 'writes', 'Completed writes'],
+  ['container_fs_reads_bytes_total', 'readBytes', 'Bytes read'],
+  ['container_fs_writes_bytes_total', 'writtenBytes', 'Bytes written'],
+] as const;
+
 export function cgroupMetrics(containers: readonly LabeledContainer[], stats: StatsService): readonly Metric[] {
-  const read = containers.map(({ id, labels }) => ({ labels, figures: figuresOf(ownCgroup(id, stats)) }));
+  const read = containers.map(({ id, labels }) => {
+    const cgroup = ownCgroup(id, stats);
+    return { labels, figures: figuresOf(cgroup), devices: blockIoOf(cgroup) };
+  });
+  const ioSamples = (figure: (typeof ioCounters)[number][1]) =>
+    read.flatMap(({ labels, devices }) =>
+      devices.map((io) => ({ labels: { ...labels, device: io.device }, value: io[figure] })),
+    );
   const samples = (figure: keyof ReturnType<typeof figuresOf>) =>
     read.flatMap(({ labels, figures: { [figure]: value } }) => (value === undefined ? [] : { labels, value }));
   return [
@@ -26,6 +40,7 @@ export function cgroupMetrics(containers: readonly LabeledContainer[], stats: St
       type: 'counter',
       samples: samples('throttled'),
     },
+    ...ioCounters.map(([name, figure, help]) => counterOf(name, help, ioSamples(figure))),
     { name: 'container_memory_cache', help: 'Page cache in bytes', type: 'gauge', samples: samples('cache') },
     { name: 'container_memory_swap', help: 'Swap usage in bytes', type: 'gauge', samples: samples('swap') },
   ];

@@ -6,6 +6,7 @@ import {
   type Metrics,
   buildInfo,
   counterOf,
+  defaultBuckets,
   expositionOf,
   gaugeOf,
   processMetrics,
@@ -37,11 +38,12 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
   metrics.collect(() => runningMetrics(runtime).catch(() => []));
   return {
     volumes: createVolumeMetrics(metrics, clock),
+    timeRelist: relistTimer(metrics, clock),
     podSyncs: metrics.histogram({
       name: 'kubelet_pod_worker_duration_seconds',
       help: 'Duration of the sync of one pod in seconds',
       labels: ['operation_type'],
-      buckets: [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
+      buckets: defaultBuckets,
     }),
     podStarts: metrics.histogram({
       name: 'kubelet_pod_start_duration_seconds',
@@ -55,6 +57,20 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
       help: 'Pods evicted under node pressure, by signal',
       labels: ['eviction_signal'],
     }),
+  };
+}
+
+/** As with Kubernetes' evented PLEG, events report the changes, and a relist is the rarer periodic list of the runtime's pods. */
+function relistTimer(metrics: Metrics, clock: Clock) {
+  const histogram = (name: string, help: string) => metrics.histogram({ name, help, buckets: defaultBuckets }).with();
+  const durations = histogram('kubelet_pleg_relist_duration_seconds', 'Duration of a relist of pods in seconds');
+  const intervals = histogram('kubelet_pleg_relist_interval_seconds', 'Interval between relists in seconds');
+  let previousMs: number | undefined;
+  return <T>(relist: () => Promise<T>): Promise<T> => {
+    const startedMs = clock.monotonicMs();
+    if (previousMs !== undefined) intervals.observe((startedMs - previousMs) / 1000);
+    previousMs = startedMs;
+    return relist().finally(() => durations.observe((clock.monotonicMs() - startedMs) / 1000));
   };
 }
 

@@ -9,7 +9,7 @@ import type { RuntimeService } from '@flotilla/cri';
 import type { KillRequest } from '../pod/pod-events.ts';
 import { identityOf, podUidLabel } from '../pod/pod-identity.ts';
 import { fromApiServer, staticUidOf } from '../pod/pod-source.ts';
-import type { PodProbeCount } from '../stats/own-metrics.ts';
+import type { KubeletMetrics, PodProbeCount } from '../stats/own-metrics.ts';
 import type { StatusManager } from '../status/status-manager.ts';
 import type { PodCleanup } from './pod-cleanup.ts';
 import { stopSandbox } from './pod-termination.ts';
@@ -38,6 +38,7 @@ export interface PodDispatcherOptions {
   readonly runtime: RuntimeService;
   readonly statuses: StatusManager;
   readonly cleanup: PodCleanup;
+  readonly metrics: KubeletMetrics;
   readonly clock: Clock;
   readonly logger: Logger;
   createWorker(pod: Pod): PodWorker;
@@ -100,7 +101,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
 
   /** Stops all orphaned pods at once, with a short grace period: nobody is waiting for them. */
   const stopOrphans = async (): Promise<void> => {
-    const { items } = await runtime.listPodSandbox({});
+    const { items } = await options.metrics.timeRelist(() => runtime.listPodSandbox({}));
     const known = new Set([...informer.list(), ...(statics ?? [])].map((pod) => identityOf(pod).uid));
     const orphans = items.filter(({ metadata }) => !known.has(metadata.uid) && !workers.has(metadata.uid));
     await Promise.all(

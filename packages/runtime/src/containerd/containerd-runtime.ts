@@ -3,13 +3,14 @@
  * images and the network. This folder holds only a client, and log rotation, which Kubernetes leaves to the kubelet.
  */
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
+import type { Metrics } from '@flotilla/base/metrics';
 import { defaultLogLimits, type NodeRuntime } from '@flotilla/cri';
 import { childCgroup, hasSystemd, processesInCgroup } from '@flotilla/linux';
 import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
 import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
-import { defaultPodMaxPids } from '../pod-cgroup.ts';
+import { cgroupTimer, defaultPodMaxPids } from '../pod-cgroup.ts';
 import { toSafeInteger } from '@flotilla/wire';
 import { createCriContainers } from './cri-containers.ts';
 import { failed, openCriClient } from './cri-client.ts';
@@ -18,7 +19,7 @@ import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
 import { withImageImport } from './image-import.ts';
 import { rotateLogs } from './log-rotation.ts';
-import { cgroupfsDriver, podCgroupOf, systemdDriver, usesSystemdDriver } from './pod-cgroups.ts';
+import { cgroupfsDriver, podCgroupOf, systemdDriver, timedDriver, usesSystemdDriver } from './pod-cgroups.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
 import { containerFilterToWire } from './to-wire.ts';
 
@@ -41,6 +42,8 @@ export interface ContainerdRuntimeOptions {
   readonly podMaxPids?: number | undefined;
   /** Says only which registries may be on loopback; containerd has its own settings. Default: `localhost`. */
   readonly registries?: RegistrySettings | undefined;
+  /** The kubelet's metrics, to which the runtime adds its own. Default: none are recorded. */
+  readonly metrics?: Metrics;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -64,14 +67,15 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     const network_config = { pod_cidr: podCidr };
     await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config } }).catch(unavailable);
   }
-  const cgroups = (await usesSystemdDriver(client).catch(unavailable)) ? systemdDriver : cgroupfsDriver;
-  if (cgroups === systemdDriver && !hasSystemd()) {
+  const driver = (await usesSystemdDriver(client).catch(unavailable)) ? systemdDriver : cgroupfsDriver;
+  if (driver === systemdDriver && !hasSystemd()) {
     client.close();
     throw new OperatingError(
       'INVALID_OPTIONS',
       'containerd uses the systemd cgroup driver, but systemd is not running: set SystemdCgroup = false in its config.toml, and restart it',
     );
   }
+  const cgroups = timedDriver(driver, cgroupTimer(options.metrics, clock));
   const { tell } = notices;
   const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, cgroups, pins, tell });
   await watch.look().catch(unavailable);

@@ -5,7 +5,7 @@
 import { rmSync } from 'node:fs';
 import type { PodSandboxMetadata } from '@flotilla/cri';
 import { type Cgroup, cgroupOf, childCgroup, mayManageCgroup, removeCgroup, systemctl } from '@flotilla/linux';
-import { type Limits, writeLimits } from '../pod-cgroup.ts';
+import { type CgroupTimer, type Limits, writeLimits } from '../pod-cgroup.ts';
 import type { CriClient } from './cri-client.ts';
 
 export interface CgroupDriver {
@@ -59,6 +59,14 @@ export const systemdDriver: CgroupDriver = {
     removeCgroup(podCgroupOf(systemdDriver, pod));
   },
 };
+
+export function timedDriver(driver: CgroupDriver, time: CgroupTimer): CgroupDriver {
+  return {
+    ...driver,
+    limit: (pod, limits) => time('update', () => driver.limit(pod, limits)),
+    remove: (pod) => time('destroy', () => driver.remove(pod)),
+  };
+}
 
 interface ContainerdConfig {
   readonly containerd?: {

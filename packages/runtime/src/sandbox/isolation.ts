@@ -19,7 +19,7 @@ import {
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
-import { podLimits, writeLimits } from '../pod-cgroup.ts';
+import { type CgroupTimer, podLimits, writeLimits } from '../pod-cgroup.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
 import type { SandboxRecord } from '../process/container-record.ts';
 import type { ContainerContext, Isolation } from '../process/isolation.ts';
@@ -52,12 +52,13 @@ export interface IsolationOptions {
   readonly podMaxPids: number;
   /** Host paths that no container may see. */
   readonly privatePaths: readonly string[];
+  readonly timeCgroup: CgroupTimer;
   /** Reports a notice, which becomes an event on the pod. */
   tell(notice: RuntimeNotice): void;
 }
 
 export function sandboxIsolation(options: IsolationOptions): Isolation {
-  const { namespaces, links, nodeAddresses, images, podMaxPids, tell } = options;
+  const { namespaces, links, nodeAddresses, images, podMaxPids, timeCgroup, tell } = options;
   const { hasOtherUsers } = options.users;
   /** Sandboxes that were already warned that only one uid is mapped. */
   const warned = new Set<string>();
@@ -79,8 +80,10 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       const ownAddress = config.linux?.security_context?.namespace_options?.network !== 'NODE';
       try {
         endings.unshift(() => void removeCgroup(podCgroup(id)));
-        createParentCgroup(podCgroup(id));
-        writeLimits(podCgroup(id), podLimits(config, podMaxPids));
+        await timeCgroup('create', () => {
+          createParentCgroup(podCgroup(id));
+          writeLimits(podCgroup(id), podLimits(config, podMaxPids));
+        });
         for (const { open, close } of sharedBy(config)) {
           await open(namespaces, id);
           endings.unshift(() => close(namespaces, id));
@@ -96,7 +99,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
     },
     async closePod({ id, address, ownAddress, epoch: openedIn, config }) {
       warned.delete(id);
-      removeCgroup(podCgroup(id));
+      await timeCgroup('destroy', () => removeCgroup(podCgroup(id)));
       if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(namespaces, id);
       if (ownAddress) await links.remove({ id, address, hasNamespace: openedIn === epoch });
     },

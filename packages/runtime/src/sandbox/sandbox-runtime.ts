@@ -5,6 +5,7 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, type Logger, ipAddressIn, ipv4Number, ipv4Text } from '@flotilla/base';
+import type { Metrics } from '@flotilla/base/metrics';
 import type { NodeRuntime, RuntimeService, StreamingService } from '@flotilla/cri';
 import {
   type DirectoryOwner,
@@ -21,7 +22,7 @@ import { fileOwners } from '../file-owners.ts';
 import { groupFields, ignoredFieldsOf, rejectedFieldsOf, rootFields, seccompFields } from '../missing-fields.ts';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
-import { defaultPodMaxPids } from '../pod-cgroup.ts';
+import { cgroupTimer, defaultPodMaxPids } from '../pod-cgroup.ts';
 import { openAddressPool, parseCidr } from '../process/address-pool.ts';
 import { ProcessContainers } from '../process/process-containers.ts';
 import { processNotices } from '../process/process-notices.ts';
@@ -58,6 +59,8 @@ export interface SandboxRuntimeOptions {
   readonly privatePaths?: readonly string[];
   /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
   readonly podMaxPids?: number | undefined;
+  /** The kubelet's metrics, to which the runtime adds its own. Default: none are recorded. */
+  readonly metrics?: Metrics;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -93,6 +96,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
         users,
         images,
         privatePaths: [...privatePaths, directory, imageDirectory, process.env['HOME'] ?? '/'],
+        timeCgroup: cgroupTimer(namespaces.cgroup.length > 0 ? options.metrics : undefined, clock),
         tell: notices.tell,
       }),
     });

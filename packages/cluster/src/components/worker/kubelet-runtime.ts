@@ -1,6 +1,7 @@
 /** Creates the runtime that `--runtime` names. */
 import { join } from 'node:path';
 import { OperatingError, type Logger, systemClock } from '@flotilla/base';
+import type { Metrics } from '@flotilla/base/metrics';
 import type { NodeRuntime } from '@flotilla/cri';
 import type { NetworkChoice, NodeIpv6 } from '@flotilla/network';
 import type { RegistrySettings } from '@flotilla/oci';
@@ -40,6 +41,7 @@ export interface RuntimeChoice {
   readonly imageDirectory: string | undefined;
   readonly registries: RegistrySettings | undefined;
   readonly registryProxy: string | undefined;
+  readonly metrics: Metrics;
   readonly logger: Logger;
 }
 
@@ -56,6 +58,7 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
     owner: { clusterId, nodeName },
     podMaxPids: choice.podMaxPids,
     leavesService: choice.leavesService,
+    metrics: choice.metrics,
     clock: systemClock,
     logger,
   };

@@ -77,6 +77,7 @@ export const kubelet: Daemon<typeof table> = {
       } = familiesOf(flags['node-ip'], givenCidr);
       const runtime = await openRuntime({
         name: flags.runtime,
+        metrics,
         endpoint: flags['container-runtime-endpoint'],
         rootDirectory: flags['root-dir'],
         clusterId,
