@@ -119,6 +119,9 @@ t.test('what breaks the schema is refused in the words of the standard', async (
 t.test('status and scale are parts of their own, and generations count what is wanted', async (t) => {
   await client.create(widgets, widget('parts'));
   const url = `${widgets}/parts`;
+  const cleared = { ...widget('parts'), spec: undefined, status: null };
+  const applied = await client.patch(`${url}/status?fieldManager=a`, cleared, 'application/apply-patch+yaml');
+  t.strictSame([applied.code, applied.json.status], [200, undefined], 'null may be applied to an absent status');
   const reported = await client.patch(`${url}/status`, { spec: { size: 9 }, status: { replicas: 2 } });
   t.match(reported.json, { metadata: { generation: 1 }, spec: { size: 1 }, status: { replicas: 2 } });
   const ignored = await client.patch(url, { status: { replicas: 5 } });
@@ -338,6 +341,20 @@ t.test('rules that can not run, or might cost too much, are refused with their d
         `${at}.x-kubernetes-validations[0].rule: Forbidden: estimated rule cost exceeds budget by factor of more than 100x (${advice})`,
         `${at}.x-kubernetes-validations[0].rule: Forbidden: contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema`,
         `spec.validation.openAPIV3Schema: Forbidden: x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of more than 100x (${advice})`,
+      ],
+    ],
+    [
+      {
+        ...withRules({ rule: 'true' }),
+        properties: {
+          a: {
+            'x-kubernetes-preserve-unknown-fields': true,
+            properties: { b: { type: 'string', ...withRules({ rule: 'true' }) } },
+          },
+        },
+      },
+      [
+        `${at}.properties[a].properties[b].x-kubernetes-validations[0].rule: Invalid value: {"Rule":"true","Message":"","MessageExpression":"","Reason":null,"FieldPath":"","OptionalOldSelf":null}: a part of a value of no declared type can not have rules`,
       ],
     ],
     [

@@ -129,7 +129,8 @@ export function customRules({
     validateStatusUpdate(object, old) {
       const status = fieldSchema(schema, 'status');
       const { status: value } = object as WithStatus;
-      const before = (old as WithStatus).status;
+      // For ratcheting, Kubernetes takes an absent status for null.
+      const before = (old as WithStatus).status ?? null;
       const errors = [
         ...validateMetadataUpdate(object.metadata, old.metadata, updateRules),
         ...(status && value !== undefined ? valueErrors(value, status, { path: 'status', before }) : []),

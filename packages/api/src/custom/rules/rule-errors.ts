@@ -4,7 +4,7 @@ import { type FieldError, forbidden, invalid, missing, notSupported } from '../.
 import type { apiextensionsV1 as v1 } from '../../object.ts';
 import { each } from '../../validation/checks.ts';
 import { entrySchema, everySchema, type JsonSchema, structureOf } from '../schema/json-schema.ts';
-import { type CompiledRule, compiledRules, fieldOf } from './compiled-rules.ts';
+import { type CompiledRule, type CompiledRules, compiledRules, fieldOf } from './compiled-rules.ts';
 
 /** The highest cost of one expression, for all values of an object that it checks. */
 const expressionCostMax = 10_000_000;
@@ -43,6 +43,8 @@ function wordingErrors(rule: v1.ValidationRule, path: string, schema: JsonSchema
 interface Place {
   readonly path: string;
   readonly isRoot: boolean;
+  /** Below a schema with rules, Kubernetes derives each CEL type from the enclosing one, which fails if that has none. */
+  readonly typing: 'own' | 'derived' | 'failed';
   /** The most values in one object that the schema describes; undefined without a bound. */
   readonly count: number | undefined;
   /** The enclosing part whose items cannot be matched with those of the old object. */
@@ -80,6 +82,8 @@ function compiledErrors(compiled: CompiledRule, schema: JsonSchema, place: Place
   const errors: FieldError[] = [];
   const { declared } = compiledRules(schema, isRoot);
   if (!declared) return [invalid(`${path}.rule`, shown(rule), 'a value of no declared type can not have rules')];
+  if (place.typing === 'failed')
+    return [invalid(`${path}.rule`, shown(rule), 'a part of a value of no declared type can not have rules')];
   const observe = (at: string, what: string, cost: number): void => {
     if (cost > expressionCostMax)
       errors.push(forbidden(at, costText(`estimated ${what} cost`, cost, expressionCostMax)));
@@ -111,22 +115,28 @@ function partsMax(schema: JsonSchema): number | undefined {
   return schema.type === 'object' && entrySchema(schema) ? schema.maxProperties : 1;
 }
 
+function typingWithin({ typing }: Place, { declared, rules }: CompiledRules): Place['typing'] {
+  if (typing === 'own' && rules.length === 0) return 'own';
+  return declared && typing !== 'failed' ? 'derived' : 'failed';
+}
+
 function expressionErrors(schema: JsonSchema, place: Place, costs: Costs): readonly FieldError[] {
   const { path, count, lostWithin } = place;
   const parts = partsMax(schema);
   const isLost = schema.type === 'array' && schema['x-kubernetes-list-type'] !== 'map';
+  // With an invalid keyword, the types of this schema and of those around it can't be trusted.
+  const compiled = wordingErrorsWithin(schema, path).length > 0 ? undefined : compiledRules(schema, place.isRoot);
   const within: Omit<Place, 'path'> = {
     isRoot: false,
+    typing: compiled ? typingWithin(place, compiled) : place.typing,
     count: count === undefined || parts === undefined ? undefined : count * parts,
     lostWithin: lostWithin ?? (isLost ? path : undefined),
   };
-  // With an invalid keyword, the types of this schema and of those around it can't be trusted.
-  const rules = wordingErrorsWithin(schema, path).length > 0 ? [] : compiledRules(schema, place.isRoot).rules;
   return [
     ...structureOf(schema).flatMap((inner) =>
       expressionErrors(inner.schema, { ...within, path: path + inner.step }, costs),
     ),
-    ...each(rules, `${path}.x-kubernetes-validations`, (rule, at) =>
+    ...each(compiled?.rules, `${path}.x-kubernetes-validations`, (rule, at) =>
       compiledErrors(rule, schema, { ...place, path: at, costs }),
     ),
   ];
@@ -167,6 +177,6 @@ export function ruleErrors(
   const errors = wordingErrorsWithin(schema, path);
   if (!isSound) return errors;
   const costs: Costs = { all: [] };
-  const found = expressionErrors(schema, { path, isRoot: true, count: 1, lostWithin: undefined }, costs);
+  const found = expressionErrors(schema, { path, isRoot: true, typing: 'own', count: 1, lostWithin: undefined }, costs);
   return [...errors, ...found, ...totalErrors(costs, path)];
 }
