@@ -76,7 +76,7 @@ const long = (length: number): string => 'a'.repeat(length);
 
 /** The first value of each type is valid in most fields. No time is recent, and no number is a node port: those are the servers' to choose. */
 const scalars: Readonly<Record<string, readonly unknown[]>> = {
-  string: ['other', '', '', 'Bad_ x!', 'Upper', 'a.b', 'a.b/c', '*', '1', long(64), long(254)],
+  string: ['other', '', '', 'Bad_ x&', 'Upper', 'a.b', 'a.b/c', '*', '1', long(64), long(254)],
   bytes: ['Yg==', '', '!'],
   boolean: [true, false],
   int32: [1, -1, 0, 2, 3, 101, 70_000, 2_000_000_000],

@@ -73,11 +73,13 @@ class Parts {
     this.isOneSided = hasOld !== hasNew;
     const old = isRecord(before) ? before : noFields;
     const now = isRecord(after) ? after : noFields;
+    // A struct that only the configuration has was never in Go's form.
+    const isLiteral = form === 'applied' && old === noFields;
     const visit = (key: string, one: unknown, other: unknown): void => {
       this.count++;
       if (one === other && one !== undefined) return;
       const place = placeOf(shape, key);
-      const { unset } = place as Partial<Field>;
+      const unset = isLiteral ? undefined : (place as Partial<Field>).unset;
       const difference = compare(place, orUnset(one, unset, before), orUnset(other, unset, after), form);
       if (difference !== nothing) this.#add(`f:${key}`, difference);
     };

@@ -4,12 +4,13 @@
  *
  *     {"f:metadata":{"f:labels":{".":{},"f:app":{}}}}      the labels, and the label `app`
  *
- * The text of an element is its key in that JSON:
+ * The text of an element is its key in that JSON, without the escapes that only Go writes:
  *
  *     f:NAME    a field of an object            k:{"name":"web"}   an item of a list of objects, by its keys
  *     v:"x"     a value in a list that is a set  i:3                an item by its index
  */
 import { isRecord } from '@flotilla/base';
+import { withGoEscapes, withoutGoEscapes } from '../protobuf/go-json.ts';
 
 export interface FieldSet {
   /** Whether the place itself belongs to the set, not only places inside it. */
@@ -96,7 +97,7 @@ class JsonSet implements FieldSet {
     this.#children = new Map();
     for (const element in this.json) {
       const inner = this.json[element] ?? noFields;
-      if (element !== '.') this.#children.set(element, hasKeys(inner) ? new JsonSet(inner) : memberAlone);
+      if (element !== '.') this.#children.set(elementOf(element), hasKeys(inner) ? new JsonSet(inner) : memberAlone);
     }
     return this.#children;
   }
@@ -104,6 +105,8 @@ class JsonSet implements FieldSet {
 
 const noFields: FieldsV1 = {};
 const elementPattern = /^[fvki]:/u;
+const keyOf = (element: string): string => (element[0] === 'f' ? element : withGoEscapes(element));
+const elementOf = (key: string): string => (key[0] === 'f' ? key : withoutGoEscapes(key));
 
 function hasKeys(value: object): boolean {
   for (const _ in value) return true;
@@ -132,7 +135,7 @@ export function fieldsV1Of(set: FieldSet): FieldsV1 {
   if (member) fields['.'] = noFields;
   const elements = [...children.keys()];
   // Every element has a prefix, so none is `__proto__`.
-  for (const element of elements.sort()) fields[element] = fieldsV1Of(children.get(element) ?? emptySet);
+  for (const element of elements.sort()) fields[keyOf(element)] = fieldsV1Of(children.get(element) ?? emptySet);
   return fields;
 }
 
@@ -152,7 +155,7 @@ function placesIn(
     if (element === '.') continue;
     const child = elementPattern.test(element) && isRecord(inner) ? placesIn(inner, { isRoot: false }) : undefined;
     if (!child) return undefined;
-    children.push([element, child]);
+    children.push([elementOf(element), child]);
   }
   return setOf(!isRoot && (entries.length === 0 || Object.hasOwn(value, '.')), children);
 }

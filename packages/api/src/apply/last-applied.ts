@@ -7,6 +7,7 @@ import { isRecord } from '@flotilla/base';
 import type { Kind } from '../kind.ts';
 import { inOrder } from '../object-rules.ts';
 import type { KubeObject } from '../object.ts';
+import { goJson } from '../protobuf/go-json.ts';
 import { compare } from './compare.ts';
 import { type FieldSet, difference, emptySet } from './field-set.ts';
 import { setOfValue } from './set-of-value.ts';
@@ -42,6 +43,6 @@ export function withLastApplied(object: KubeObject, fields: unknown): KubeObject
   const { metadata } = fields as { readonly metadata?: KubeObject['metadata'] };
   const { [annotation]: _, ...others } = metadata?.annotations ?? {};
   const bare = metadata?.annotations ? { ...fields, metadata: { ...metadata, annotations: others } } : fields;
-  const renewed = { ...annotations, [annotation]: `${JSON.stringify(inOrder(bare))}\n` };
+  const renewed = { ...annotations, [annotation]: `${goJson(inOrder(bare))}\n` };
   return { ...object, metadata: { ...object.metadata, annotations: renewed } };
 }

@@ -15,9 +15,17 @@ export function objectJson(object: { readonly kind?: string | undefined }): stri
 /** Keys keep their order. */
 export function goJson(value: unknown): string {
   const text = JSON.stringify(value);
-  return (integerKey.test(text) ? inGoOrder(value) : text).replace(
-    escaped,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  return withGoEscapes(integerKey.test(text) ? inGoOrder(value) : text);
+}
+
+export function withGoEscapes(json: string): string {
+  return json.replace(escaped, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
+/** The inverse of `withGoEscapes`. An escaped backslash is matched too, so that it begins no escape. */
+export function withoutGoEscapes(json: string): string {
+  return json.replace(/\\\\|\\u(003[ce]|0026|202[89])/gu, (text, code?: string) =>
+    code === undefined ? text : String.fromCharCode(Number.parseInt(code, 16)),
   );
 }
 

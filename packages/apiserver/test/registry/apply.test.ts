@@ -31,6 +31,39 @@ t.test('an apply creates, changes, and gives up what it no longer names', async 
   );
 });
 
+t.test("keys of list items and kubectl's annotation have Go's escapes", async (t) => {
+  const lastApplied = 'kubectl.kubernetes.io/last-applied-configuration';
+  const applySecrets = (...names: readonly string[]) => {
+    const metadata = { name: 'escaped', annotations: { [lastApplied]: '{}' } };
+    const body = { apiVersion: 'v1', kind: 'ServiceAccount', metadata, secrets: names.map((name) => ({ name })) };
+    return client.patch('/api/v1/namespaces/default/serviceaccounts/escaped?fieldManager=kubectl', body, applyType);
+  };
+  await applySecrets('kept');
+  t.match((await applySecrets('a&b', '\\u0026', 'kept')).json.metadata, {
+    annotations: { [lastApplied]: '"a\\u0026b"' },
+    managedFields: [{ fieldsV1: { 'f:secrets': { 'k:{"name":"a\\u0026b"}': Object } } }],
+  });
+  t.notMatch((await applySecrets('kept')).text, /&|u0026/u, 'and such items can be given up');
+});
+
+t.test('a new struct conflicts only in the fields that the configuration names', async (t) => {
+  const claims = '/api/v1/namespaces/default/persistentvolumeclaims';
+  const claimOf = (source: object) => ({
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { name: 'cloned' },
+    spec: {
+      accessModes: ['ReadWriteOnce'],
+      resources: { requests: { storage: '1' } },
+      dataSourceRef: { kind: 'K', name: 'a', ...source },
+    },
+  });
+  // A source with a namespace is dropped, but keeps its manager.
+  await client.create(claims, claimOf({ apiGroup: 'a.b', namespace: 'other' }));
+  const { json } = await client.patch(`${claims}/cloned?fieldManager=a`, claimOf({}), applyType);
+  t.match(json.message, 'Apply failed with 3 conflicts');
+});
+
 t.test('what another manager has set otherwise is a conflict, unless it is forced', async (t) => {
   await apply('shared', 'a', { one: '1' });
   const { code, json } = await apply('shared', 'b', { one: '2' });
