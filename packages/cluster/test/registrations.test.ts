@@ -1,4 +1,4 @@
-/** What a local cluster writes into the user's files. */
+/** The entries that a local cluster writes into the user's files. */
 import {
   cpSync,
   lstatSync,

@@ -5,7 +5,7 @@ import { failureText } from '../terminal/failure-text.ts';
 import type { Screen } from '../terminal/screen.ts';
 import { isForKubectl, kubectlHint, kubectlOnlyVerbs, withKubectlSyntax } from './kubectl-hint.ts';
 import { createProgram } from './program.ts';
-import { tellParent } from '../commands/up-detached.ts';
+import { tellParent } from '../up/detached.ts';
 
 /** A second signal within this time is the same request, milliseconds. */
 const debounceMs = 500;

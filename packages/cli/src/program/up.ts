@@ -2,9 +2,9 @@
 import { configFileOf, maxNodes } from '@flotilla/cluster';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { ProgramContext } from '../commands/context.ts';
-import { detachedVariable, tellParent, upDetached } from '../commands/up-detached.ts';
-import { type StartFlags, startRequestOf } from '../commands/up-request.ts';
-import { takeServiceFlags, upAsService } from '../commands/up-service.ts';
+import { detachedVariable, tellParent, upDetached } from '../up/detached.ts';
+import { type StartFlags, startRequestOf } from '../up/request.ts';
+import { takeServiceFlags, upAsService } from '../up/service.ts';
 import { withState } from './cluster-flags.ts';
 
 interface UpFlags extends StartFlags {
@@ -38,7 +38,7 @@ export function addUpCommand(program: Command, context: ProgramContext): void {
 async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
   const request = startRequestOf(flags);
   if (flags.detach === true && flags.service !== true) return upDetached(request.state, context.screen.write);
-  const { nextSteps, runUp } = await import('../commands/up.ts');
+  const { nextSteps, runUp } = await import('../up/foreground.ts');
   if (flags.service === true) {
     const { state, config } = request;
     const env = { ...context.env, [detachedVariable]: 'service' };

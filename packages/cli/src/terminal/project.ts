@@ -1,4 +1,4 @@
-/** Where the command was typed, and the clusters of the project around that place. */
+/** The directory in which the command was typed, and the clusters of its project. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';

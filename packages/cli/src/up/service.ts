@@ -18,9 +18,9 @@ import {
 } from '@flotilla/cluster';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
 import { nearestStateBase } from '../terminal/project.ts';
-import type { ProgramContext } from './context.ts';
-import { detachedVariable } from './up-detached.ts';
-import type { StartFlags } from './up-request.ts';
+import type { ProgramContext } from '../commands/context.ts';
+import { detachedVariable } from './detached.ts';
+import type { StartFlags } from './request.ts';
 
 /** A service has none of the shell's variables. These affect a cluster. */
 const keptVariables = /^(PATH|(HTTPS?|NO)_PROXY|NODE_EXTRA_CA_CERTS|DOCKER_CONFIG|XDG_\w+_HOME)$/i;
@@ -50,7 +50,7 @@ export function takeServiceFlags({ name = '', stateDir }: StartFlags, env: Progr
 }
 
 interface ServiceOptions extends ProgramContext {
-  /** What to type next. The service's own hints are for another directory. */
+  /** The commands to type next. The service's own hints are for another directory. */
   readonly nextSteps: () => readonly string[];
 }
 

@@ -24,10 +24,10 @@ import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
 import { nearestStateBase } from '../terminal/project.ts';
 import { type LiveScreen, type Screen, createLiveScreen } from '../terminal/screen.ts';
-import { flagsToChoose } from './choose-cluster.ts';
-import { detachedVariable } from './up-detached.ts';
-import type { StartRequest } from './up-request.ts';
-import { serviceSpec } from './up-service.ts';
+import { flagsToChoose } from '../commands/choose-cluster.ts';
+import { detachedVariable } from './detached.ts';
+import type { StartRequest } from './request.ts';
+import { serviceSpec } from './service.ts';
 
 export interface UpCommandOptions extends StartRequest {
   readonly stateDir: string;
@@ -151,7 +151,7 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   const urls = await followUrls(following, { api: admin.api, clock: systemClock, print: screen.print });
   const steps = nextSteps(cluster, options);
   const logs = `Logs: ${pathWord(state.root)}/logs`;
-  const { startDashboardProxy } = await import('./dashboard-proxy.ts');
+  const { startDashboardProxy } = await import('../commands/dashboard-proxy.ts');
   const proxy = await startDashboardProxy(state.kubeconfig);
   const dashboard = `Dashboard: ${proxy.link}`;
   // A service has no parent to tell. `up --service` reads this output as far as the line of the logs.
