@@ -121,7 +121,10 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
       process.kill(init(), 'SIGKILL');
       await running?.boot.exited;
       running = undefined;
-      await outside.sh('find "$@" -mindepth 1 -depth -type d ! -name init.scope -delete', ...cgroups);
+      await outside.sh(
+        'for cgroup; do find "$cgroup" -mindepth 1 -depth -type d ! -path "$cgroup/init.scope" -delete; done',
+        ...cgroups,
+      );
       const loopDevices = () => outside.sh('losetup --associated "$1"', join(directory, 'disk.img'));
       await until(`the disk of ${name} is released`, async () => (await loopDevices()) === '');
     },

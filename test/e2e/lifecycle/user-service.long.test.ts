@@ -4,6 +4,7 @@ import t from 'tap';
 import { sourceFile } from '../../hosts/commands.ts';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { eventually } from '../machines/machines.ts';
+import { flotillaCommand } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 
 const skip = fullSizeOnly.skip || hostsMissing() || missingTools('systemd-analyze');
@@ -15,7 +16,8 @@ void t.test("an ordinary user's cluster is back after a power loss", { skip }, a
   const asRoot = (...argv: readonly string[]): Promise<string> =>
     host.sh('nsenter --all --target "$@"', systemd, ...argv);
   const user = `setpriv --reuid 65534 --regid 65534 --clear-groups env ${variables}`.split(' ');
-  const sh = (script: string): Promise<string> => asRoot(...user, 'sh', '-ec', `cd ~/*project; ${script}`);
+  const sh = (script: string): Promise<string> =>
+    asRoot(...user, 'sh', '-ec', `flotilla() { "$0" "$@"; }; cd ~/*project; ${script}`, flotillaCommand);
   const boot = async (): Promise<void> => {
     [, systemd = ''] = await host.start(['sh', sourceFile('systemd.sh')]).printed(/^systemd is process (\d+)$/m);
     await asRoot('install', '-d', '-o', '65534', '/run/ann', '/var/lib/ann', '/var/lib/ann/100% $my project');
