@@ -28,10 +28,12 @@ export function addUpCommand(program: Command, context: ProgramContext): void {
       "mirrors, plain-HTTP registries, certificates and credentials, as in k3s's registries.yaml",
     )
     .option('--no-registries', 'forget the last --registries')
+    .option('--manifests <directory>', 'folder of manifests to apply at each start, and when it changes')
+    .option('--no-manifests', 'forget the last --manifests')
     .option('--apply <file>', 'manifest to apply once the cluster is ready')
     .option('--detach', 'return when the cluster is ready, and leave it running')
     .option('--service', 'like --detach, and start it again after a reboot (a systemd user unit or a launchd agent)')
-    .addHelpText('after', '\nA cluster remembers --nodes, --members, --config and --registries.')
+    .addHelpText('after', '\nA cluster remembers --nodes, --members, --config, --registries and --manifests.')
     .action((flags: UpFlags) => up({ ...flags, ...takeServiceFlags(flags, context.env) }, context));
 }
 

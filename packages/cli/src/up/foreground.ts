@@ -92,6 +92,20 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
           () => undefined,
           (error: unknown) => `the cluster is up, but applying ${apply} failed: ${messageOf(error)}`,
         );
+        const { manifests: folder } = config;
+        if (folder) {
+          following.run('manifests', async (stopped) => {
+            const { followManifestFolder } = await import('../verbs/manifest-folder.ts');
+            await followManifestFolder({
+              folder,
+              kubeconfig: cluster.state.kubeconfig,
+              tell: screen.print,
+              onProblem: (problem) => cluster.onProblem('manifests', problem),
+              clock: systemClock,
+              signal: AbortSignal.any([signal, stopped]),
+            });
+          });
+        }
         await show({ ...cluster, name: config.name, greeting, failure }, { ...options, screen, following });
       },
     );

@@ -23,6 +23,8 @@ export interface StartFlags extends ClusterSize {
   readonly config?: string | undefined;
   /** Overrides `images.registries` of the config. False forgets the last one. */
   readonly registries?: string | false | undefined;
+  /** Overrides `manifests` of the config. False forgets the last one. */
+  readonly manifests?: string | false | undefined;
   /** A manifest to apply once the cluster is ready. It is not remembered. */
   readonly apply?: string | undefined;
 }
@@ -60,10 +62,12 @@ export function startRequestOf(flags: StartFlags): StartRequest {
   // Another config says anew how large the cluster is.
   const size = resolve(configFile) === last?.config ? last : undefined;
   const registries = flags.registries ?? last?.registries;
+  const manifests = flags.manifests ?? last?.manifests;
   const start = {
     sequence: (latest?.last?.sequence ?? 0) + (latest?.name === name ? 0 : 1),
     config: resolve(configFile),
     registries: registries ? resolve(registries) : undefined,
+    manifests: manifests ? resolve(manifests) : undefined,
     nodes: flags.nodes ?? size?.nodes,
     members: flags.members ?? size?.members,
   };
@@ -83,9 +87,9 @@ function requireRemembered(file: string | undefined, remedy: string): void {
 }
 
 function withFlags(config: ClusterConfig, start: LastStart): ClusterConfig {
-  const { members = 1, registries = config.images.registries } = start;
+  const { members = 1, registries = config.images.registries, manifests = config.manifests } = start;
   // Members in one process could only fail together.
   const isReplicated = members > 1 && start.config === shippedConfig(defaultConfigName);
   const processes = isReplicated ? 'separate' : config.processes;
-  return withSize({ ...config, processes, images: { ...config.images, registries } }, start);
+  return withSize({ ...config, processes, manifests, images: { ...config.images, registries } }, start);
 }

@@ -57,8 +57,8 @@ interface ServiceOptions extends ProgramContext {
 /** A cluster that is up already keeps running. @throws OperatingError `SERVICE_FAILED`, `UP_FAILED`, `ALREADY_UP` */
 export async function upAsService(state: StateDirectory, flags: StartFlags, options: ServiceOptions): Promise<void> {
   const { screen, env, nextSteps } = options;
-  const { nodes, members, config, registries, apply } = flags;
-  const paths = Object.entries({ config, registries, apply }).map(
+  const { nodes, members, config, registries, manifests, apply } = flags;
+  const paths = Object.entries({ config, registries, manifests, apply }).map(
     ([flag, path]) => [flag, path && resolve(path)] as const,
   );
   const given = JSON.stringify({ nodes, members, ...Object.fromEntries(paths) });

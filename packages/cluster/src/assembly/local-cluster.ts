@@ -61,6 +61,8 @@ export interface LocalCluster {
   readonly state: StateDirectory;
   readonly admin: AdminClients;
   readonly processes: () => readonly RunningProcess[];
+  /** Shows a problem in `up` and `status`, until the same source reports undefined. */
+  readonly onProblem: (source: string, problem: string | undefined) => void;
 }
 
 /** Thrown when the cluster's supervisor is already running. */
@@ -183,7 +185,7 @@ export async function withLocalCluster(
     };
     const ready = becomeReady();
     const unready = await Promise.race([ready, late]);
-    const shown = whileUp({ state, admin, unready, processes: () => assembly.processes });
+    const shown = whileUp({ state, admin, unready, onProblem, processes: () => assembly.processes });
     await Promise.race([shown, ready.then(() => shown)]);
   }
 

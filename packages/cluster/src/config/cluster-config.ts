@@ -124,6 +124,8 @@ export const clusterConfigSchema = mapping({
   schedulerConfig: v.nullish(text(/./, 'the path of a KubeSchedulerConfiguration')),
   /** Each start creates those that are missing. */
   initialObjects: v.nullish(text(/./, 'the path of a manifest')),
+  /** Applied at each start, and when it changes. */
+  manifests: v.nullish(text(/./, 'the path of a folder')),
   schedulers: v.nullish(integer(0, 16), 1),
   controllers: v.nullish(integer(0, 16), 1),
   /** Number of DNS servers. Only the sandbox runtime uses them. */

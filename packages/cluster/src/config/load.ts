@@ -30,7 +30,7 @@ export function parseClusterConfig(source: string, file: string): ClusterConfig 
     message,
   }));
   if (result.success) {
-    const { name, images, admissionConfig, schedulerConfig, initialObjects } = result.output;
+    const { name, images, admissionConfig, schedulerConfig, initialObjects, manifests } = result.output;
     const absolute = (path: string | null | undefined) => path && resolve(dirname(file), path);
     const config = {
       ...result.output,
@@ -39,6 +39,7 @@ export function parseClusterConfig(source: string, file: string): ClusterConfig 
       admissionConfig: absolute(admissionConfig),
       schedulerConfig: absolute(schedulerConfig),
       initialObjects: absolute(initialObjects),
+      manifests: absolute(manifests),
     };
     validateConfig(config, (path, message) => problems.push({ path, message }));
     if (problems.length === 0) return config;

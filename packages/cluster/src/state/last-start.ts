@@ -10,6 +10,7 @@ const schema = v.object({
   sequence: v.number(),
   config: v.string(),
   registries: v.optional(v.string()),
+  manifests: v.optional(v.string()),
   nodes: v.optional(v.number()),
   members: v.optional(v.number()),
 });
@@ -35,5 +36,10 @@ export function writeLastStart({ root, lastStart }: StateDirectory, start: LastS
 }
 
 function mapPaths(start: LastStart, map: (path: string) => string): LastStart {
-  return { ...start, config: map(start.config), registries: start.registries && map(start.registries) };
+  return {
+    ...start,
+    config: map(start.config),
+    registries: start.registries && map(start.registries),
+    manifests: start.manifests && map(start.manifests),
+  };
 }
