@@ -36,6 +36,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'containers/comparison.long.test.ts',
       'daily-clusters.long.test.ts',
       'dashboard.long.test.ts',
+      'dev-loop.long.test.ts',
       'failover/fences.test.ts',
       'flotilla-brain.test.ts',
       'hostile-pods.long.test.ts',

@@ -56,6 +56,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   'docker-cli': createEnvironment,
   mongodb: createEnvironment,
   redis: createEnvironment,
+  tilt: createEnvironment,
   'python-kubernetes': (manifest, directory) => {
     const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];
     run('python3', ['-m', 'pip', 'install', ...quietly, '--target', directory, '--requirement', manifest]);

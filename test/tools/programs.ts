@@ -34,6 +34,7 @@ export const libraryManifests = {
   'docker-cli': 'docker-cli/environment.yml',
   mongodb: 'mongodb/environment.yml',
   redis: 'redis/environment.yml',
+  tilt: 'tilt/environment.yml',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',
   'test-runners': 'node/package.json',

@@ -1,6 +1,6 @@
 /** The add-on `registry`: from `skopeo copy` to a pod. */
 import { join } from 'node:path';
-import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
 import { openBuildah } from '../../build/buildah.ts';
@@ -17,7 +17,11 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
   t.has(JSON.parse((await hosting()).stdout), { data: { 'localRegistryHosting.v1': `host: "${host}"\n` } });
   const busybox = await tarOf(busyboxEntries());
   // The tag `latest` has the pull policy Always, and `dev` has IfNotPresent.
-  for (const [text, tag] of Object.entries({ first: 'dev', second: 'dev', third: 'latest' })) {
+  for (const [text, tag] of Object.entries({
+    first: 'dev',
+    second: 'dev',
+    ...sized<Record<string, string>>({ small: {}, full: { third: 'latest' } }),
+  })) {
     const name = `${host}/app:${tag}`;
     const layers = [busybox, await tarOf([{ name: 'version', text }])];
     await writeImageArchive(join(cluster.directory, 'app.tar'), [{ name, layers }]);
