@@ -81,7 +81,7 @@ await t.test('a named cluster', { skip: whereAllowed.skip || missingTools('kubec
     const { metadata, spec } = await node('node-1');
     t.has(metadata.labels, { own: 'yes', disk: 'ssd' });
     t.notMatch(JSON.stringify([metadata.labels, spec?.taints]), /db"/);
-    t.equal(await sh('flotilla node start node-2'), 'node node-2 is Ready');
+    t.equal(await sh('cd; KUBECONFIG=.kube/config flotilla node start node-2'), 'node node-2 is Ready');
   });
 
   await t.test('is forgotten after `destroy`', async (t) => {

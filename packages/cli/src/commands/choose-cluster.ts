@@ -1,12 +1,14 @@
 /** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import {
   type RunningCluster,
   type StateDirectory,
   configFileOf,
+  contextNameOf,
   defaultMachineState,
+  listedClusters,
   loadClusterConfig,
   machineRunDirectory,
   readRunning,
@@ -75,7 +77,7 @@ export function flagsToChoose({ cluster, stateDir, env }: KubeconfigChoice & { r
 /** The clusters that are up on this machine: that of the named kubeconfig, the machine's own, and those in the state directory. */
 export function runningClusters(choice: KubeconfigChoice): readonly RunningCluster[] {
   const named = namedKubeconfig(choice);
-  const states = [named === undefined ? undefined : stateDirectoryAt(dirname(resolve(named))), chooseMachine(choice)];
+  const states = [named === undefined ? undefined : stateOfKubeconfig(named), chooseMachine(choice)];
   const all = [
     ...states.flatMap((state) => (state && readRunning(state.running)) ?? []),
     ...allRunning(choice.stateDir),
@@ -129,15 +131,24 @@ export function chooseNode(choice: ClusterChoice): string | undefined {
   return state && readMachineRecord(state)?.nodeName;
 }
 
-/** The KubeSchedulerConfiguration of the local cluster that a kubeconfig belongs to, if it has one. */
-export function schedulerConfigOf(kubeconfig: string): string | undefined {
-  return readRunning(stateDirectoryAt(dirname(resolve(kubeconfig))).running)?.schedulerConfig;
+/** The state beside a kubeconfig, or that of the local cluster whose merged context is its current one. It may not exist. */
+export function stateOfKubeconfig(kubeconfig: string): StateDirectory {
+  const beside = stateDirectoryAt(dirname(resolve(kubeconfig)));
+  if (existsSync(beside.storePki) || !existsSync(kubeconfig) || !statSync(kubeconfig).isFile()) return beside;
+  // Every command loads this module, and few need a YAML parser.
+  const context = /^\s*"?current-context"?: *["']?([^\s"']+)/m.exec(readFileSync(kubeconfig, 'utf8'))?.[1];
+  return listedClusters().find((state) => contextNameOf(state) === context) ?? beside;
 }
 
-/** The running local cluster in whose state directory the named kubeconfig lies. */
+/** The KubeSchedulerConfiguration of the local cluster that a kubeconfig belongs to, if it has one. */
+export function schedulerConfigOf(kubeconfig: string): string | undefined {
+  return readRunning(stateOfKubeconfig(kubeconfig).running)?.schedulerConfig;
+}
+
+/** The running local cluster that the named kubeconfig belongs to. */
 export function localClusterOfKubeconfig(choice: KubeconfigChoice): RunningCluster | undefined {
   const named = namedKubeconfig(choice);
-  const state = named === undefined ? undefined : stateDirectoryAt(dirname(resolve(named)));
+  const state = named === undefined ? undefined : stateOfKubeconfig(named);
   return state && !existsSync(state.machine) ? readRunning(state.running) : undefined;
 }
 

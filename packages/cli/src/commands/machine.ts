@@ -1,12 +1,12 @@
 /** `flotilla init`, `join`, `resume`, `leave` and `node remove`. */
 import { existsSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
 import { defaultMachineState, readRunning, stateDirectoryAt } from '@flotilla/cluster';
 import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/cluster/machine';
 import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
 import { ownCommand, pathWord } from '../terminal/hints.ts';
-import { type ClusterChoice, chooseKubeconfig, chooseMachine } from './choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig, chooseMachine, stateOfKubeconfig } from './choose-cluster.ts';
 import type { ProgramContext } from './context.ts';
 
 export interface StateFlags {
@@ -157,8 +157,7 @@ export async function removeNode(name: string, flags: RemoveFlags, program: Prog
   if (machine) await removeMachine(removal, context);
   else {
     const kubeconfig = chooseKubeconfig({ ...flags, env: program.env });
-    // A local cluster's kubeconfig lies in its state directory.
-    const state = stateDirectoryAt(dirname(resolve(kubeconfig)));
+    const state = stateOfKubeconfig(kubeconfig);
     const running = readRunning(state.running);
     await withClient(kubeconfig, (api) => {
       if (existsSync(state.machine)) return removeMachine(removal, { ...context, state });

@@ -1,9 +1,8 @@
 /** `flotilla volume export` and `import`. Messages go to standard error, because standard output may be the archive. */
-import { dirname, resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
-import { readRunning, stateDirectoryAt } from '@flotilla/cluster';
+import { readRunning } from '@flotilla/cluster';
 import { type VolumeTransfer, exportVolume, importVolume } from '@flotilla/cluster/maintenance';
-import { type KubeconfigChoice, chooseKubeconfig } from './choose-cluster.ts';
+import { type KubeconfigChoice, chooseKubeconfig, stateOfKubeconfig } from './choose-cluster.ts';
 import { withClient } from './with-client.ts';
 
 export interface VolumeOptions extends KubeconfigChoice, Pick<VolumeTransfer, 'archive' | 'signal'> {
@@ -32,9 +31,9 @@ export async function runImport(options: VolumeOptions & { readonly replace?: bo
 function withTransfer(options: VolumeOptions, use: (transfer: VolumeTransfer) => Promise<void>): Promise<void> {
   const { namespace, name, archive, signal } = options;
   const kubeconfig = chooseKubeconfig(options);
-  const state = stateDirectoryAt(dirname(resolve(kubeconfig)));
+  const state = stateOfKubeconfig(kubeconfig);
   if (!readRunning(state.running)) {
-    const text = `${kubeconfig} is not in the state directory of a cluster that is up: choose one with --cluster NAME`;
+    const text = `${kubeconfig} does not point to a cluster that is up on this machine: choose one with --cluster NAME`;
     throw new OperatingError('NOT_UP', text);
   }
   return withClient(kubeconfig, (api) =>
