@@ -69,6 +69,7 @@ await t.test('a named cluster', { skip: whereAllowed.skip || missingTools('kubec
     );
     await untilPrints('kubectl logs client', /hello/);
     t.match(await sh('kubectl get pod web'), /Running +0 /);
+    await t.rejects(sh('cd; flotilla down demo'), /add:\n +--state-dir shop\/\.flotilla --cluster demo\n/);
     t.match(await sh('cd /; flotilla list'), /\ndemo +up +2 +no +flotilla-shop-demo-\w+ +\S+shop\/\.flotilla$/);
   });
 
@@ -85,7 +86,7 @@ await t.test('a named cluster', { skip: whereAllowed.skip || missingTools('kubec
   });
 
   await t.test('is forgotten after `destroy`', async (t) => {
-    t.match(await sh('flotilla destroy --yes; flotilla list'), /No clusters/);
+    t.match(await sh('flotilla destroy --name demo --yes; flotilla list'), /No clusters/);
     t.notMatch(await sh('cat ~/.kube/config'), 'flotilla');
   });
 

@@ -1,6 +1,6 @@
 /** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import {
   type RunningCluster,
@@ -17,7 +17,7 @@ import {
   readMachineRecord,
   stateDirectoryAt,
 } from '@flotilla/cluster';
-import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
+import { ownCommand, pathWord, shellWord, stateFlag } from '../terminal/hints.ts';
 import { entriesOf, localClusters, nearestStateBase } from '../terminal/project.ts';
 
 export interface ClusterChoice {
@@ -33,15 +33,30 @@ export function chooseRunning(choice: ClusterChoice): RunningCluster {
   if (name !== undefined) {
     const running = readRunning(stateDirectory(name, choice.stateDir).running);
     if (running) return running;
-    throw new OperatingError('NOT_UP', `cluster ${name} is not up: \`${up}\` starts it`);
+    const elsewhere = otherProjectsHint(choice.stateDir, name);
+    const where = elsewhere === '' ? '' : ` in ${choice.stateDir}`;
+    throw new OperatingError('NOT_UP', `cluster ${name} is not up${where}: \`${up}\` starts it${elsewhere}`);
   }
   refuseIfMachineIsHidden(choice);
   const all = allRunning(choice.stateDir);
   const [only] = all;
-  if (!only) throw new OperatingError('NOT_UP', `no cluster is up in ${choice.stateDir}: \`${up}\` starts one`);
+  if (!only) {
+    const elsewhere = otherProjectsHint(choice.stateDir);
+    throw new OperatingError('NOT_UP', `no cluster is up in ${choice.stateDir}: \`${up}\` starts one${elsewhere}`);
+  }
   if (all.length === 1) return only;
   const names = all.map(({ cluster }) => cluster).join(', ');
   throw new OperatingError('AMBIGUOUS_CLUSTER', `several clusters are up (${names}): choose one with --cluster NAME`);
+}
+
+/** Further lines for an error: the flags that reach the user's other clusters, if this project has none, or none of that name. */
+export function otherProjectsHint(stateDir: string, name?: string): string {
+  const isMeant = (cluster: string): boolean => cluster === (name ?? cluster);
+  if (stateDir !== nearestStateBase || localClusters(stateDir).some(isMeant)) return '';
+  const lines = listedClusters()
+    .filter(({ root }) => isMeant(basename(root)))
+    .map(({ root }) => `\n   ${stateFlag(dirname(root))} --cluster ${shellWord(basename(root))}`);
+  return lines.length === 0 ? '' : `\nFor a cluster of another project, add:${lines.join('')}`;
 }
 
 /** Like `chooseRunning`, but also finds a cluster that is down, if it is named or the only one. */
@@ -54,14 +69,16 @@ export function chooseLocalState(choice: ClusterChoice): StateDirectory {
   );
 }
 
-function namedCluster({ cluster, config }: ClusterChoice): string | undefined {
+export function namedCluster({ cluster, config }: ClusterChoice): string | undefined {
   return cluster ?? (config === undefined ? undefined : loadClusterConfig(config).name);
 }
 
 function flagToStart(name: string, { config, stateDir }: ClusterChoice): string {
   if (config === undefined && existsSync(stateDirectory(name, stateDir).lastStart)) return ` --name ${name}`;
   if ((config ?? configFileOf(name)) === shippedConfig(name)) return ` --config ${name}`;
-  return ` --config ${config === undefined ? 'FILE' : pathWord(config)}`;
+  if (config !== undefined) return ` --config ${pathWord(config)}`;
+  // Older versions did not record a cluster's config.
+  return existsSync(stateDirectory(name, stateDir).root) ? ' --config FILE' : ` --name ${name}`;
 }
 
 /** Returns the flags with which other commands find this cluster, each behind a space. */

@@ -5,7 +5,7 @@ import { readRunning, removeRegistrations, stateDirectory } from '@flotilla/clus
 import { destroyState } from '@flotilla/cluster/maintenance';
 import { pathWord } from '../terminal/hints.ts';
 import { localClusters } from '../terminal/project.ts';
-import { chooseMachine } from './choose-cluster.ts';
+import { chooseMachine, otherProjectsHint } from './choose-cluster.ts';
 import { runDown } from './down.ts';
 
 export interface DestroyOptions {
@@ -40,7 +40,10 @@ function chooseName({ name, stateDir }: DestroyOptions): string {
   const others = names === '' ? '' : `, only ${names}`;
   const machine = chooseMachine({ stateDir }) ? '; `flotilla leave` takes this machine out of its cluster' : '';
   const which = name === undefined ? 'local cluster' : `cluster ${name}`;
-  throw new OperatingError('NO_CLUSTER', `there is no ${which} in ${stateDir}${others}${machine}`);
+  throw new OperatingError(
+    'NO_CLUSTER',
+    `there is no ${which} in ${stateDir}${others}${machine}${otherProjectsHint(stateDir, name)}`,
+  );
 }
 
 async function confirm(what: string): Promise<void> {

@@ -29,6 +29,19 @@ export function withNamedChoice(command: Command): Command {
     .on('option:name', (name: string) => command.setOptionValue('cluster', name));
 }
 
+/** For the commands that also take the cluster's name as their argument. */
+export function withNameArgument(command: Command): Command {
+  return withNamedChoice(command)
+    .argument('[name]', 'the same as --cluster')
+    .hook('preAction', () => {
+      const [name] = command.args;
+      const { cluster = name } = command.opts<ClusterChoice>();
+      if (name !== undefined && name !== cluster)
+        throw new OperatingError('INVALID_OPTIONS', `name one cluster, not both ${name} and ${cluster}`);
+      command.setOptionValue('cluster', cluster);
+    });
+}
+
 export function withKube(command: Command): Command {
   return withChoice(command)
     .option('--kubeconfig <file>', 'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)')

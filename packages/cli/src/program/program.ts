@@ -11,8 +11,8 @@ import type { KubeConnection } from '@flotilla/sdk';
 import { addAddonsCommands, addDockerEnvCommand } from './addons.ts';
 import { addBackupCommands } from './backup.ts';
 import { certsHelp, runCerts } from '../commands/certs.ts';
-import { type ClusterChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
-import { type KubeFlags, withKube, withNamedChoice, withState } from './cluster-flags.ts';
+import { type ClusterChoice, chooseKubeconfig, namedCluster } from '../commands/choose-cluster.ts';
+import { type KubeFlags, withKube, withNameArgument, withNamedChoice, withState } from './cluster-flags.ts';
 import { addClustersCommands } from './clusters.ts';
 import { addCompletionCommands } from './completion.ts';
 import { addComposeCommands } from './compose.ts';
@@ -79,10 +79,10 @@ export function createProgram(context: ProgramContext): Command {
 
 function addLocalCommands(program: Command, context: ProgramContext): void {
   const { screen } = context;
-  withNamedChoice(program.command('down'))
+  withNameArgument(program.command('down'))
     .description('stop a cluster')
     .option('--service', 'also remove the service of `up --service`')
-    .action(async (flags: ClusterChoice & { service?: boolean }) => {
+    .action(async (_name: unknown, flags: ClusterChoice & { service?: boolean }) => {
       const { removeService, runDown } = await import('../commands/down.ts');
       if (flags.service === true) screen.write(`${await removeService(flags, systemClock)}\n`);
       else screen.write(`cluster ${await runDown(flags, systemClock)} is down\n`);
@@ -101,12 +101,12 @@ function addLocalCommands(program: Command, context: ProgramContext): void {
     .action(async (flags: KubeconfigFlags) =>
       (await import('../commands/kubeconfig.ts')).runKubeconfig(flags, context),
     );
-  withState(program.command('destroy [name]'))
+  withNameArgument(program.command('destroy'))
     .description('stop a cluster, and remove its objects and volumes')
     .option('-y, --yes', 'do not ask for confirmation')
-    .action(async (name: string | undefined, flags: { stateDir: string; yes?: boolean }) => {
+    .action(async (_name: unknown, flags: ClusterChoice & { yes?: boolean }) => {
       const { runDestroy } = await import('../commands/destroy.ts');
-      screen.write(`cluster ${await runDestroy({ ...flags, name })} is destroyed\n`);
+      screen.write(`cluster ${await runDestroy({ ...flags, name: namedCluster(flags) })} is destroyed\n`);
     });
   program
     .command('doctor')
@@ -115,13 +115,13 @@ function addLocalCommands(program: Command, context: ProgramContext): void {
 }
 
 function addStatusCommand(program: Command, { screen, env, signal }: ProgramContext): void {
-  withNamedChoice(program.command('status'))
+  withNameArgument(program.command('status'))
     .description('show what is wrong with a cluster, and its members, nodes and processes')
     .option(
       '--kubeconfig <file>',
       'show the cluster of this kubeconfig (default: the one on this machine, or that of $KUBECONFIG)',
     )
-    .action(async (choice: ClusterChoice & { kubeconfig?: string }) => {
+    .action(async (_name: unknown, choice: ClusterChoice & { kubeconfig?: string }) => {
       const { statusText } = await import('../commands/status.ts');
       screen.write(`${await statusText({ ...choice, env }, { screen, env, signal })}\n`);
     });
