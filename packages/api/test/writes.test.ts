@@ -385,3 +385,13 @@ nnvS
   const spec = { signerName: 'a.example/b', usages: ['client auth'], request };
   t.ok(created(objectOf('certificates.k8s.io/v1 CertificateSigningRequest', { spec })));
 });
+
+t.test('an apply works where a manager owns a part of an atomic field, as in objects from old clusters', async (t) => {
+  const fieldsV1 = { 'f:spec': { 'f:selector': { 'f:app': {} } } };
+  const entry = { manager: 'apply', operation: 'Apply', apiVersion: 'v1', fieldsType: 'FieldsV1', fieldsV1 };
+  const body = objectOf('v1 Service', { spec: { clusterIP: 'None', selector: { app: 'a' } } });
+  const managedFields = [entry, { ...entry, manager: 'other' }];
+  const object = created(body);
+  const stored = { ...object, metadata: { ...object.metadata, managedFields } } as KubeObject;
+  t.has(write(kindOf(body), stored, { verb: 'apply', body: objectOf('v1 Service', {}) }), body);
+});

@@ -15,6 +15,7 @@ import { withGoEscapes, withoutGoEscapes } from '../protobuf/go-json.ts';
 export interface FieldSet {
   /** Whether the place itself belongs to the set, not only places inside it. */
   readonly member: boolean;
+  /** May be a getter, which a spread does not copy. */
   readonly children: ReadonlyMap<string, FieldSet>;
 }
 

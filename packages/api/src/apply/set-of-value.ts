@@ -34,7 +34,7 @@ export function withNamedFields(place: Place, set: FieldSet): FieldSet {
     const inner = innerPlace(shape, element);
     const named = inner ? withNamedFields(inner, child) : child;
     const isField = shape.type === 'struct' && shape.field(element.slice(2)) !== undefined;
-    return [element, isField && child.children.size > 0 ? { ...named, member: true } : named];
+    return [element, isField && child.children.size > 0 ? { member: true, children: named.children } : named];
   });
   return setOf(set.member, children);
 }
