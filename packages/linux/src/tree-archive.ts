@@ -55,7 +55,9 @@ export async function unpackTree(
   try {
     // Containers run as users of their own. An entry for `.` overrides this.
     chmodSync(draft, 0o777);
-    await runTar(['-xpf', archive === '-' ? archive : resolve(archive)], { directory: draft, signal, maxCode: 0 });
+    const args = ['-xpf', archive === '-' ? archive : resolve(archive)];
+    const output = await runTar(args, { directory: draft, signal, maxCode: 0, reportsEnd: true });
+    if (output.includes('** End of File **')) throw new OperatingError('ARCHIVE_FAILED', 'the archive is incomplete');
     if (!mayHaveFiles(draft) && mayHaveFiles(directory))
       throw new OperatingError('ARCHIVE_FAILED', 'the archive has no files');
     await confirm();
@@ -82,14 +84,19 @@ interface TarOptions {
   readonly signal: AbortSignal;
   /** The highest exit code that counts as success. */
   readonly maxCode: number;
+  /** GNU tar accepts an archive that was cut between two files. With this, its output says so. */
+  readonly reportsEnd?: boolean;
 }
 
 /** `tar -C` would interpret backslashes in the path. */
 const inDirectory = 'cd "$0" || exit 2; exec tar --numeric-owner "$@"';
 
-async function runTar(args: readonly string[], { directory, signal, maxCode }: TarOptions): Promise<string> {
+async function runTar(args: readonly string[], options: TarOptions): Promise<string> {
+  const { directory, signal, maxCode, reportsEnd = false } = options;
+  // Other tars ignore the variable.
+  const script = reportsEnd ? `export TAR_OPTIONS=--block-number; ${inDirectory} >&2` : inDirectory;
   const asRoot = hasSubordinateIds() ? ['unshare', ...newUserNamespaceArgs()] : [];
-  const [program = '', ...argv] = [...asRoot, 'sh', '-c', inDirectory, directory, ...args];
+  const [program = '', ...argv] = [...asRoot, 'sh', '-c', script, directory, ...args];
   signal.throwIfAborted();
   const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['inherit', 'inherit', 'pipe'] });
   const kill = (): void => void child.kill();
@@ -98,5 +105,5 @@ async function runTar(args: readonly string[], { directory, signal, maxCode }: T
     signal.removeEventListener('abort', kill),
   );
   if ((child.exitCode ?? Infinity) <= maxCode) return output;
-  throw new OperatingError('ARCHIVE_FAILED', output.trim() || 'tar was interrupted');
+  throw new OperatingError('ARCHIVE_FAILED', output.replace(/^block \d+: .*\n/gm, '').trim() || 'tar was interrupted');
 }
