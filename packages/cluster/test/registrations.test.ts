@@ -16,6 +16,7 @@ import { kubeconfigOf, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import {
   type StateDirectory,
   contextNameOf,
+  installService,
   listedClusters,
   mergeKubeconfig,
   prepareStateDirectory,
@@ -112,4 +113,12 @@ await t.test('entries stay with the original of a copy, and follow a cluster tha
   t.notMatch(text(), name);
   t.has(await loadKubeconfig(file), { tls: { key: 'admin.key' } });
   t.same(listedClusters().map(contextNameOf), [copy, moved].map(contextNameOf));
+});
+
+const skip = process.platform !== 'linux' && 'needs Linux';
+
+await t.test("a directory's name can't add a setting to the service", { skip }, async (t) => {
+  const { state } = setUp(t, '');
+  for (const directory of ['/a\nExecStartPre=id', '/a\\', '/a '])
+    await t.rejects(installService({ state, argv: [], directory, env: {} }), /rename the directory/);
 });

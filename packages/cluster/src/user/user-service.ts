@@ -64,11 +64,12 @@ function systemdUnit(name: string): UserService {
   return {
     file,
     async install(spec) {
+      const content = unitText(spec);
       await systemctl('show', '--property=Version').catch((cause: unknown) => {
         const text = `no systemd runs for this user (${messageOf(cause)}): log in without su or sudo, or have your init system run \`flotilla up\``;
         throw new OperatingError('SERVICE_FAILED', text, { cause });
       });
-      write(file, unitText(spec));
+      write(file, content);
       await systemctl('enable', unit);
     },
     start: async () => void (await systemctl('restart', unit)),
@@ -82,8 +83,17 @@ function systemdUnit(name: string): UserService {
   };
 }
 
+/** For the settings that take no quotes. A line break would begin another setting, and a last backslash would swallow one. */
+function path(text: string): string {
+  if (/[\r\n]|[\\ \t]$/.test(text))
+    throw new OperatingError(
+      'SERVICE_FAILED',
+      `a systemd unit can't name ${JSON.stringify(text)}: rename the directory`,
+    );
+  return text.replaceAll('%', '%%');
+}
+
 function unitText({ state, argv, directory, env }: ServiceSpec): string {
-  const path = (text: string): string => text.replaceAll('%', '%%');
   const [program = '', ...args] = argv;
   return `# ${origin(state)} by \`flotilla up --service\`. Change it with \`systemctl --user edit\`.
 [Unit]
