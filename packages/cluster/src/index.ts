@@ -36,6 +36,7 @@ export type { ComponentPlan } from './plan/planning.ts';
 export type { ClusterSpec } from './spec.ts';
 export { contextNameOf } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
+export { isCopy } from './state/origin.ts';
 export { isServer, readMachineRecord } from './state/machine-record.ts';
 export { processIdentity } from './state/process-identity.ts';
 export {
@@ -43,6 +44,7 @@ export {
   type RunningProcess,
   etcdctlEnvironment,
   readRunning,
+  writeRunning,
   shellQuote,
 } from './state/running-file.ts';
 export {

@@ -26,6 +26,8 @@ export interface RunningCluster {
   /** The supervisor's PID. */
   readonly pid: number;
   readonly identity: string;
+  /** Device and inode of the state directory, which a rename keeps. Set by `writeRunning`. */
+  readonly directoryId?: string;
   /** URL of the API load balancer. */
   readonly server: string;
   readonly kubeconfig: string;
@@ -45,8 +47,13 @@ export interface RunningCluster {
   readonly processes: readonly RunningProcess[];
 }
 
+function directoryIdOf(file: string): string {
+  const { dev, ino } = statSync(dirname(file), { bigint: true });
+  return `${dev}:${ino}`;
+}
+
 export function writeRunning(file: string, running: RunningCluster): void {
-  replaceFile(file, `${JSON.stringify(running, undefined, 2)}\n`);
+  replaceFile(file, `${JSON.stringify({ ...running, directoryId: directoryIdOf(file) }, undefined, 2)}\n`);
 }
 
 /**
@@ -71,11 +78,11 @@ export function readRunning(file: string): RunningCluster | undefined {
 }
 
 /** Whether the file came along with a copy of a running cluster's directory. `down` in the copy must not stop the original. */
-function isCopy(file: string, { kubeconfig }: RunningCluster): boolean {
-  const own = statSync(dirname(file));
+function isCopy(file: string, { kubeconfig, directoryId }: RunningCluster): boolean {
+  const own = directoryIdOf(file);
   try {
-    const original = statSync(dirname(kubeconfig));
-    return own.dev !== original.dev || own.ino !== original.ino;
+    // After a rename, a kubelet may have made the old path anew.
+    return own !== directoryId && own !== directoryIdOf(kubeconfig);
   } catch {
     // The directory was moved while its cluster runs.
     return false;
