@@ -32,3 +32,19 @@ void t.test("what only kubectl can do is answered with kubectl's command", (t) =
   t.match(bash('flotilla get po -w --kubeconfig=/k'), /unknown option '-w'[^]*: kubectl --kubeconfig \/k get po -w\n$/);
   t.end();
 });
+
+void t.test('`destroy` finds no cluster beyond its project', (t) => {
+  const script = `home=$(mktemp -d); cd "$home"
+    mkdir -p .flotilla/mine/{pki/store,logs} plain/src clone/{.git,src} destroyed/{.flotilla,src}
+    for project in plain clone destroyed; do (cd $project/src; flotilla destroy); done; rm -r "$home"`;
+  t.match(bash(script), /would remove cluster mine.*\n.*no local cluster.*\n.*no local cluster/);
+  t.end();
+});
+
+void t.test('a plain `up` prefers a cluster to its backup', (t) => {
+  const script = `home=$(mktemp -d); cd "$home"; mkdir -p .flotilla/mine/{pki/store,logs}
+    echo '{"sequence":1,"config":"/gone.yaml"}' >.flotilla/mine/up.json
+    cp -a .flotilla/{mine,backup}; echo 1@elsewhere >.flotilla/backup/origin; flotilla up; rm -r "$home"`;
+  t.match(bash(script), /give --name mine /);
+  t.end();
+});

@@ -7,7 +7,7 @@ import { defaultStateBase, stateDirectory } from '@flotilla/cluster';
 /** The working directory of the user's shell. `up` leaves it for the project's. */
 export const shellDirectory = workingDirectory();
 
-/** The default of `--state-dir`: `.flotilla` here, or else the user's nearest one above that has a cluster, as git finds `.git`. */
+/** The default of `--state-dir`: `.flotilla` here, or else the user's nearest one above if it has a cluster, as git finds `.git`. */
 export const nearestStateBase = existsSync(defaultStateBase) ? defaultStateBase : stateBaseAbove(shellDirectory);
 
 function workingDirectory(): string {
@@ -19,13 +19,15 @@ function workingDirectory(): string {
   }
 }
 
+/** The search ends with the project, so that a `destroy --yes` in one that has no cluster does not hit that of `~`. */
 function stateBaseAbove(directory: string): string {
   const parent = dirname(directory);
-  if (parent === directory) return defaultStateBase;
+  if (parent === directory || existsSync(join(directory, '.git'))) return defaultStateBase;
   const base = join(parent, defaultStateBase);
   const found = existsSync(base) ? statSync(base) : undefined;
   const isOwn = found?.isDirectory() === true && found.uid === process.getuid?.();
-  return isOwn && localClusters(base).length > 0 ? base : stateBaseAbove(parent);
+  if (!isOwn) return stateBaseAbove(parent);
+  return localClusters(base).length > 0 ? base : defaultStateBase;
 }
 
 /** The names of the local clusters that have state in this directory, up or down. */

@@ -8,6 +8,7 @@ import {
   type LastStart,
   type StateDirectory,
   defaultConfigName,
+  isCopy,
   loadClusterConfig,
   namePattern,
   readLastStart,
@@ -43,7 +44,10 @@ export interface StartRequest {
 /** Changes nothing. @throws OperatingError `INVALID_OPTIONS`, `CONFIG_UNREADABLE`, `CONFIG_INVALID` */
 export function startRequestOf(flags: StartFlags): StartRequest {
   const given = flags.config === undefined ? undefined : loadClusterConfig(flags.config);
+  const copyRank = (name: string): number => Number(isCopy(stateDirectory(name, flags.stateDir)));
   const known = localClusters(flags.stateDir)
+    // A backup beside its original has the same sequence.
+    .toSorted((a, b) => copyRank(a) - copyRank(b))
     .map((name) => ({ name, last: readLastStart(stateDirectory(name, flags.stateDir)) }))
     .toSorted((a, b) => (b.last?.sequence ?? 0) - (a.last?.sequence ?? 0));
   const latest = known.find(({ last }) => last);
