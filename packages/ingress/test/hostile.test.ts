@@ -125,6 +125,7 @@ t.test('no answer of a pod ends the controller, leaves its client waiting, or pa
   await t.rejects(askByHttp2(bench, { ':path': answeredWith('200 OK\r\ntransfer-encoding: chunked', '1\r\na\r\n') }), {
     code: 'ERR_HTTP2_STREAM_ERROR',
   });
+  t.match(await bench.send([`GET ${answeredWith('200 OK\r\ncontent-length: x')} HTTP/1.1`]), /502 [^]*not valid HTTP/u);
   const switched = answeredWith('101 Switching\r\nconnection: upgrade\r\nupgrade: odd');
   t.match(await bench.send([`GET ${switched} HTTP/1.1`]), /^HTTP\/1.1 502 /u);
 });

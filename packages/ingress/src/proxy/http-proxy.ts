@@ -13,7 +13,15 @@ import {
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import { type Duplex, pipeline } from 'node:stream';
-import { type Clock, type DialTarget, type Logger, type NetworkAccess, joinSockets, messageOf } from '@flotilla/base';
+import {
+  type Clock,
+  type DialTarget,
+  type Logger,
+  type NetworkAccess,
+  codeOf,
+  joinSockets,
+  messageOf,
+} from '@flotilla/base';
 import { requestTarget } from '../routes/request-target.ts';
 import type { Destination } from '../routes/table.ts';
 import { type Client, passedOn, requestHeaders } from './headers.ts';
@@ -43,6 +51,7 @@ const connectTimeoutMs = 5_000;
 /** The result of one attempt. If a pod has received a request that can't be repeated, no other pod gets it. */
 type Attempt =
   | { readonly type: 'answered'; readonly answer: IncomingMessage }
+  | { readonly type: 'malformed'; readonly reason: string }
   | { readonly type: 'failed'; readonly isFinal: boolean };
 
 export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptions): HttpProxy {
@@ -79,6 +88,8 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       upstream.on('error', (error) => {
         logger.debug('backend pod did not respond', { pod: `${target.host}:${target.port}`, reason: messageOf(error) });
         const isOutdated = upstream.reusedSocket && mayRepeat(request);
+        if (!isOutdated && codeOf(error)?.startsWith('HPE_'))
+          return resolve({ type: 'malformed', reason: error.message });
         resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
       });
       // A pod that switches the protocol unasked causes neither an answer nor an error.
@@ -96,6 +107,8 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
       const outcome = await attempt(target, request, response);
       if (left.signal.aborted) return;
       if (outcome.type === 'answered') return passBack(outcome.answer, response);
+      if (outcome.type === 'malformed')
+        return reject(response, 502, `the Service's response is not valid HTTP/1.1 (${outcome.reason})`);
       if (outcome.isFinal) break;
     }
     reject(response, 502, 'the Service did not respond');
