@@ -78,7 +78,8 @@ async function directoryOf(transfer: VolumeTransfer): Promise<string> {
 async function provision(transfer: VolumeTransfer): Promise<void> {
   const { api, claim, state, signal } = transfer;
   const claims = api.resource(persistentVolumeClaims);
-  const found = await claims.get(claim, { signal });
+  const found = await unlessNotFound(claims.get(claim, { signal }));
+  if (!found) throw unusable(transfer, 'does not exist: create the PersistentVolumeClaim first');
   if (found.spec.volumeName || storageClassOf(found) === '' || readMachineRecord(state)) return;
   const storageClass = await unlessNotFound(
     api.resource(storageClasses).get({ name: storageClassOf(found) }, { signal }),
