@@ -69,9 +69,8 @@ function freshPlace(t: Tap): Place {
   };
 }
 
-/** The smallest cluster, on loopback addresses that no other test draws. */
+/** The smallest cluster. */
 function config(processes: 'one' | 'separate', extra = ''): string {
-  const net = 100 + Math.floor(Math.random() * 150);
   return `
 name: test
 processes: ${processes}
@@ -79,7 +78,6 @@ ports: auto
 brain: { members: [{ name: brain-1 }] }
 apiServers: [{ name: apiserver-1 }, { name: apiserver-2 }]
 kubelets: [{ name: node-1 }]
-network: { podRange: 127.${net}.0.0/17, serviceRange: 127.${net}.128.0/17 }
 ${extra}`;
 }
 

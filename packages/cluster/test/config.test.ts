@@ -168,3 +168,15 @@ void t.test('a state directory from before ranges were chosen keeps those that i
   release();
   t.hasStrict(ranges, { loadBalancers: '127.32.0.0/16', processPods: '127.30.0.0/16', services: '10.96.0.0/12' });
 });
+
+const hasLoopbackRanges = { skip: process.platform !== 'linux' && 'needs Linux' };
+void t.test('a kept range moves if another running cluster has it', hasLoopbackRanges, async (t) => {
+  const state = stateDirectoryAt(t.testdir());
+  const config = parseClusterConfig(small.replace(/^network.*/m, 'runtime: process'), 'test.yaml');
+  const first = await claimRanges(config, state, systemRandomness);
+  const second = await claimRanges(config, state, systemRandomness);
+  for (const { release } of [first, second]) release();
+  t.not(second.ranges.loadBalancers, first.ranges.loadBalancers);
+  t.same(first.notices, []);
+  t.match(second.notices[0], `another running cluster's /16: it is now ${second.ranges.loadBalancers}`);
+});

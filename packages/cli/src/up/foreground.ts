@@ -162,7 +162,12 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   const { name, greeting, state, admin, processes } = cluster;
   const { screen, following, signal } = options;
   const { followUrls } = await import('../view/urls.ts');
-  const urls = await followUrls(following, { api: admin.api, clock: systemClock, print: screen.print });
+  const urls = await followUrls(following, {
+    api: admin.api,
+    range: cluster.ranges.loadBalancers,
+    clock: systemClock,
+    print: screen.print,
+  });
   const steps = nextSteps(cluster, options);
   const logs = `Logs: ${pathWord(state.root)}/logs`;
   const { startDashboardProxy } = await import('../commands/dashboard-proxy.ts');

@@ -2,10 +2,12 @@
 import { type Ingress, type KubeObject, type Service, ingresses, services } from '@flotilla/api';
 import { type ApiClient, type Informer, createInformer, keyOf } from '@flotilla/api-client';
 import { ingressUrls, serviceProblem, serviceUrls } from '@flotilla/api/urls';
-import { type Clock, type TaskGroup, sleep } from '@flotilla/base';
+import { type Clock, type TaskGroup, isInRanges, sleep } from '@flotilla/base';
 
 export interface FollowUrlsOptions {
   readonly api: ApiClient;
+  /** The load balancers' range. After it has moved, a status names another cluster's addresses until it is rewritten. */
+  readonly range: string;
   readonly clock: Clock;
   /** Gets the line of an object when it gets its URLs, and when they change. */
   readonly print: (line: string) => void;
@@ -21,9 +23,14 @@ const pauseMs = 20;
  */
 export async function followUrls(
   group: TaskGroup,
-  { api, clock, print }: FollowUrlsOptions,
+  { api, range, clock, print }: FollowUrlsOptions,
 ): Promise<() => readonly string[]> {
-  const follow = <T extends KubeObject>(informer: Informer<T>, lineOf: (object: T) => string | undefined) => {
+  const isOutdated = ({ status }: Service | Ingress): boolean =>
+    (JSON.stringify(status ?? {}).match(/\b127(\.\d+){3}/gu) ?? []).some(
+      (ip) => !isInRanges(ip, [range, '127.0.0.0/24']),
+    );
+  const follow = <T extends Service | Ingress>(informer: Informer<T>, describe: (object: T) => string | undefined) => {
+    const lineOf = (object: T): string | undefined => (isOutdated(object) ? undefined : describe(object));
     const tell = (old: T | undefined, object: T): void => {
       const line = lineOf(object);
       if (line !== undefined && line !== (old && lineOf(old))) print(line);
@@ -38,7 +45,10 @@ export async function followUrls(
 
   const deadlineMs = clock.monotonicMs() + addressTimeoutMs;
   const isComplete = (): boolean =>
-    routes.hasSynced() && balancers.hasSynced() && !balancers.list().some(waitsForAddress);
+    routes.hasSynced() &&
+    balancers.hasSynced() &&
+    !balancers.list().some(waitsForAddress) &&
+    ![...routes.list(), ...balancers.list()].some(isOutdated);
   while (!isComplete() && clock.monotonicMs() < deadlineMs && !group.signal.aborted) {
     await sleep(clock, pauseMs, group.signal);
   }

@@ -11,7 +11,7 @@ import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/c
 import { localSpec } from '../config/local-spec.ts';
 import { nodeChangesSignal, noNodeChanges, readNodeChanges, writeNodeChanges } from '../config/node-changes.ts';
 import { checkPortsFree, drawPorts, readFirstPeerPorts, settlePorts } from '../config/ports.ts';
-import { claimRanges } from '../config/ranges.ts';
+import { type Ranges, claimRanges, disownRanges } from '../config/ranges.ts';
 import { withNodes } from '../config/resize.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
@@ -59,6 +59,7 @@ export interface LocalCluster {
   /** Says what is missing if the cluster has not become ready in time. */
   readonly unready: string | undefined;
   readonly state: StateDirectory;
+  readonly ranges: Ranges;
   readonly admin: AdminClients;
   readonly processes: () => readonly RunningProcess[];
   /** Shows a problem in `up` and `status`, until the same source reports undefined. */
@@ -185,7 +186,7 @@ export async function withLocalCluster(
     };
     const ready = becomeReady();
     const unready = await Promise.race([ready, late]);
-    const shown = whileUp({ state, admin, unready, onProblem, processes: () => assembly.processes });
+    const shown = whileUp({ state, ranges, admin, unready, onProblem, processes: () => assembly.processes });
     await Promise.race([shown, ready.then(() => shown)]);
   }
 
@@ -218,7 +219,10 @@ async function prepare(options: LocalClusterOptions, state: StateDirectory): Pro
   prepareStateDirectory(state);
   pinMembers(state, options.config.brain.members);
   const config = await settlePorts(options.config, state, options);
-  if (isCopy(state)) await disownPods(state);
+  if (isCopy(state)) {
+    await disownPods(state);
+    disownRanges(config, state);
+  }
   markAsOriginal(state);
   checkStoreTls(options, state);
   await checkPortsFree(controlPlanePorts(config), configFile);

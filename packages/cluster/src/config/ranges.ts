@@ -108,11 +108,21 @@ export async function claimRanges(
 
   try {
     for (const name of names) chosen[name] = await choose(name);
-    replaceFile(state.ranges, `${JSON.stringify(chosen, [...names], 2)}\n`, { flush: true });
+    keepRanges(chosen, state);
   } catch (error) {
     return await endAfter(error, [locks.release]);
   }
   return { ranges: { ...usual, ...chosen }, notices, release: locks.release };
+}
+
+/** Leaves the loopback ranges to the original of a copied state directory, even if that does not run now. */
+export function disownRanges(config: ClusterConfig, state: StateDirectory): void {
+  const kept = Object.entries(keptRanges(config, state));
+  keepRanges(Object.fromEntries(kept.filter(([, cidr]) => !isLoopbackRange(cidr))), state);
+}
+
+function keepRanges(ranges: Partial<Ranges>, state: StateDirectory): void {
+  replaceFile(state.ranges, `${JSON.stringify(ranges, [...names], 2)}\n`, { flush: true });
 }
 
 /** A range of nodes that hides no network of this machine, if there is one. */
@@ -122,8 +132,9 @@ export async function freeNodeRange(): Promise<string> {
 }
 
 function keptRanges({ name }: ClusterConfig, state: StateDirectory): Partial<Ranges> {
-  const isRanges = (value: unknown): value is Ranges =>
-    isRecord(value) && names.every((one) => parseIpv4Range(String(value[one])) !== undefined);
+  const isRanges = (value: unknown): value is Partial<Ranges> =>
+    isRecord(value) &&
+    Object.values(value).every((cidr) => typeof cidr === 'string' && parseIpv4Range(cidr) !== undefined);
   if (existsSync(state.ranges)) return readJson(state.ranges, isRanges) ?? {};
   if (!existsSync(state.brain(''))) return {};
   // This state is older than the file. It has the ranges that the shipped configs had then.
