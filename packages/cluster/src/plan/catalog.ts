@@ -216,11 +216,6 @@ export const catalog: readonly CatalogEntry[] = [
     load: async () => (await import('../components/gateway/csr-approver.ts')).csrApprover,
     plan: gateway.planCsrApprover,
   }),
-  entry({
-    kind: 'pod-cidrs',
-    load: async () => (await import('../components/gateway/pod-cidrs.ts')).podCidrs,
-    plan: gateway.planPodCidrs,
-  }),
   entry({ kind: 'service-routes', load: async () => (await hostAccess()).serviceRoutes, plan: gateway.planForSandbox }),
   entry({ kind: 'host-proxy', load: async () => (await hostAccess()).hostProxy, plan: gateway.planHostProxy }),
   entry({ kind: 'addon-watch', group: 'control-plane', load: addonWatch, plan: bootstrap.planAddonWatch }),

@@ -10,7 +10,6 @@ import type {
 import type { ImageRegistryOptions } from '../components/gateway/image-registry.ts';
 import type { LateNetworksOptions, NamespacesOptions } from '../components/gateway/namespaces.ts';
 import type { NodeSettingsOptions } from '../components/gateway/node-settings.ts';
-import type { PodCidrsOptions } from '../components/gateway/pod-cidrs.ts';
 import type { dns } from '../components/worker/dns.ts';
 import type { Machine } from '../spec.ts';
 import {
@@ -119,13 +118,6 @@ export function planHostProxy({ spec, machine }: PlanInput): readonly Planned<Ho
   if (!machine.gateway || workers.length === 0) return [];
   // With the process runtime the nodes' own proxies serve host ports.
   return [{ ...needsApi, options: { nodes: spec.network.gateway ? workers : [] } }];
-}
-
-export function planPodCidrs({ spec, machine }: PlanInput): readonly Planned<PodCidrsOptions>[] {
-  const nodes = spec.machines.flatMap(({ name, worker }) =>
-    worker?.podCidr ? { name, podCIDRs: [worker.podCidr, ...(worker.ipv6 ? [worker.ipv6.podCidr] : [])] } : [],
-  );
-  return machine.gateway ? [{ ...needsApi, options: { nodes } }] : [];
 }
 
 /** Plans a component without options that is needed only if the nodes have a network of their own. */

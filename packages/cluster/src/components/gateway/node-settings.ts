@@ -1,14 +1,15 @@
 /**
- * Makes the Nodes of a local cluster follow its config: gives them their labels and taints, and deletes those that it no
+ * Makes the Nodes of a local cluster follow its config: gives them their pod CIDRs, labels and taints, and deletes those that it no
  * longer has. A kubelet can't: it may neither set `node-role.kubernetes.io/*` nor change its taints.
  */
 import { existsSync, readdirSync } from 'node:fs';
-import { type Taint, nodes, pods } from '@flotilla/api';
+import { type Node, type Taint, deepEqual, nodes, pods } from '@flotilla/api';
 import { type ApiClient, isConflict, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, messageOf } from '@flotilla/base';
 import type { NodeSettings } from '../../spec.ts';
+import type { WantedObject } from '../../trust/objects.ts';
 import { type Component, adminApi } from '../component.ts';
-import { keepReconciled } from '../ensure-object.ts';
+import { ensure, keepReconciled } from '../ensure-object.ts';
 
 interface ConfiguredNode {
   readonly name: string;
@@ -31,9 +32,21 @@ export const nodeSettings: Component<NodeSettingsOptions> = {
     const api = adminApi(context);
     const former = new Set(existsSync(nodesDirectory) ? readdirSync(nodesDirectory) : []);
     for (const { name } of configured) former.delete(name);
+    /** A retry must still know a Node that was deleted, but not created. */
+    const outdated = new Map<string, Node>();
+    const reconcile = async (node: ConfiguredNode, signal: AbortSignal): Promise<void> => {
+      const { name, podCidrs } = node;
+      const present = outdated.get(name) ?? (await unlessNotFound(api.resource(nodes).get({ name }, { signal })));
+      if (present && !deepEqual(present.spec.podCIDRs, podCidrs)) {
+        outdated.set(name, present);
+        await ensure(api, withPodCidrs(present, podCidrs), signal);
+        outdated.delete(name);
+      }
+      await applySettings(api, node, signal);
+    };
     return keepReconciled(async (signal) => {
       await allEnded([
-        ...configured.map((node) => applySettings(api, node, signal)),
+        ...configured.map((node) => reconcile(node, signal)),
         ...[...former].map((name) => deleteNode(api, name, signal)),
       ]).catch((cause: unknown) => {
         throw new Error(`a Node can't be made to match the config: ${messageOf(cause)}`, { cause });
@@ -42,6 +55,15 @@ export const nodeSettings: Component<NodeSettingsOptions> = {
     }, context);
   },
 };
+
+/** NetworkPolicies rely on a Node's pod CIDRs. They are immutable, so after the range has moved the Node is created anew. Its pods stay. */
+function withPodCidrs(
+  { metadata: { name, labels, annotations }, spec }: Node,
+  podCIDRs: readonly string[],
+): WantedObject {
+  const object = { metadata: { name, labels, annotations }, spec: { ...spec, podCIDR: podCIDRs[0], podCIDRs } };
+  return { type: nodes, object, immutable: { spec: { podCIDRs } } };
+}
 
 async function applySettings(
   api: ApiClient,
