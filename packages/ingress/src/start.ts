@@ -169,7 +169,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
       );
     }
     const published = backends.services.get(publishService)?.status?.loadBalancer?.ingress ?? [];
-    return published.map(({ ipMode: _, ...entry }) => entry);
+    return published.map(({ ip, ports }) => ({ ...(ip && { ip }), ...(ports && { ports }) }));
   };
 
   const report = createReporter({ client, events, clock });
