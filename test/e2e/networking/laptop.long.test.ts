@@ -1,0 +1,121 @@
+/** Default clusters of ordinary users, on a test host that has a LAN and routes of its own. */
+import { chmodSync } from 'node:fs';
+import t from 'tap';
+import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { flotillaCommand } from '../support/cluster.ts';
+import { missingTools } from '../support/tools.ts';
+import { unprivilegedUser } from '../support/unprivileged.ts';
+import { until } from '../support/until.ts';
+
+/** The first is in the usual range of pods, the second in Kubernetes' usual range of Services. */
+const office = ['10.244.0.77', '10.100.0.5'] as const;
+
+/** A server that answers with its own address. */
+const serve = (port: number, host = '0.0.0.0'): readonly string[] => [
+  'node',
+  '-e',
+  `http.createServer((q, r) => r.end(q.socket.localAddress)).listen(${port}, '${host}', () => console.log('up')); process.on('SIGTERM', process.exit)`,
+];
+
+t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl', 'curl') }, async (t) => {
+  const hosts = await openHosts(t);
+  const { outside } = hosts;
+  // The host's `flotilla` is below it.
+  chmodSync(hosts.directory, 0o755);
+  const laptop = await hosts.add('laptop');
+  const projectOf = (name: string, wantedUid: number) => {
+    const { uid = 0 } = unprivilegedUser(flotillaCommand, wantedUid);
+    const become = `cd /var/lib/${name}; export HOME=$PWD KUBECONFIG=$PWD/.flotilla/single/kubeconfig
+      exec setpriv --reuid=${uid} --regid=${uid} --clear-groups sh -ec "$@"`;
+    return { uid, sh: (script: string, ...args: readonly string[]) => laptop.sh(become, script, 'sh', ...args) };
+  };
+  const [first, copy] = [projectOf('first', 65_534), projectOf('copy', 65_533)];
+  const retrying = 'curl -sSf -m 5 --retry 60 --retry-delay 1 --retry-all-errors';
+  const get = (url: string): Promise<string> => laptop.sh(`${retrying} ${url}`);
+  const eventually = (script: string, pattern: RegExp): Promise<void> =>
+    until(`${script} prints ${pattern}`, async () => pattern.test(await first.sh(script)), 500);
+
+  await outside.sh('for address; do ip address add $address/32 dev lo; done', ...office);
+  await outside.start(serve(8000)).printed(/up/);
+  await laptop.sh(`install -d -o ${first.uid} /var/lib/first`);
+  await first.sh(
+    `flotilla up --detach
+    kubectl create deployment web --image=none -- "$@"
+    kubectl expose deployment web --type=LoadBalancer --port=80
+    kubectl label node node-1 disk=fast
+    kubectl create ingress shop --class=nginx '--rule=shop.localhost/*=web:80' '--rule=shop.example/cart*=web:80'`,
+    ...serve(80),
+  );
+  const webUrl = await first.sh('flotilla url web');
+
+  await t.test('an Ingress of the class nginx is served after the command that its event names', async (t) => {
+    const event = "kubectl get events --field-selector=reason=IngressClassNotServed -o 'jsonpath={..message}'";
+    await eventually(event, /"nginx" not found/);
+    await first.sh(/kubectl .*/.exec(await first.sh(event))?.[0] ?? 'false');
+    const urls = (await first.sh('flotilla url shop')).split('\n');
+    t.match(urls, [/^http:\/\/shop\.localhost:\d+\/$/, /^http:\/\/shop\.example\.localhost:\d+\/cart$/]);
+    for (const url of urls) t.match(await get(url), /^10\.244\./);
+  });
+
+  await t.test('a port that another program has is an error on the Service, until it is free', async (t) => {
+    const other = laptop.start(serve(3000));
+    await other.printed(/up/);
+    await first.sh('kubectl expose deployment web --name=late --type=LoadBalancer --port=3000 --target-port=80');
+    const conditions = "kubectl get service late -o 'jsonpath={.status.conditions[*].reason}'";
+    await eventually(conditions, /PortInUse/);
+    t.match(await get(await first.sh('flotilla url late')), /^10\.244\./, 'the URL is that of its node port');
+    await other.stop();
+    await eventually(conditions, /^Listening$/);
+  });
+
+  await t.test('the LAN reaches a load balancer only on request', async (t) => {
+    const url = `http://${laptop.address}:3000/`;
+    const isRefused = async (): Promise<boolean> => (await outside.run(['curl', url])).code === 7;
+    t.ok(await isRefused());
+    await first.sh('kubectl annotate service late flotilla.dev/lan=true');
+    t.match(await outside.sh(`${retrying} ${url}`), /^10\.244\./);
+    await eventually('flotilla url', new RegExp(`^Service late: \\S+ ${url}$`, 'm'));
+    await first.sh('kubectl annotate service late flotilla.dev/lan-');
+    await until('the port is closed', isRefused, 200);
+  });
+
+  await first.sh('flotilla down');
+  await laptop.sh(`cp -a /var/lib/first /var/lib/copy; chown -R ${copy.uid} /var/lib/copy`);
+  const restarted = await first.sh('flotilla up --detach');
+  await laptop.sh(`ip route add 10.244.0.0/24 via 192.0.2.1 table 52`);
+  const network = { serviceRange: '172.20.0.0/24', nodeRange: '172.21.0.0/24', hostPorts: [5432] };
+  const moved = await copy.sh(
+    'echo "$1" >single.yaml; flotilla up --detach --config ./single.yaml',
+    JSON.stringify({ network }),
+  );
+
+  await t.test("another user's copy gets addresses of its own, and the original keeps its URLs", async (t) => {
+    t.match(restarted, `Service web: ${webUrl}`);
+    t.match(restarted, 'Ingress shop: http://shop.localhost:');
+    t.notMatch(moved, webUrl);
+    t.match(await get(webUrl), /^10\.244\./);
+    t.match(await get(await copy.sh('flotilla url web')), /^10\.245\./);
+    t.match(await get(await copy.sh('flotilla url ingress/shop | head -1')), /^10\.245\./);
+  });
+
+  await t.test("ranges avoid the machine's routes, and can be set", async (t) => {
+    t.match(moved, "podRange 10.244.0.0/16 overlaps this machine's route to 10.244.0.0/24: it is now 10.245.0.0/16");
+    const node = "kubectl get nodes -l disk=fast -o 'jsonpath={..podCIDR} {..addresses[0].address}'";
+    t.equal(await copy.sh(node), '10.245.0.0/24 172.21.0.11');
+    t.equal(await copy.sh(`kubectl exec deploy/web -- ${retrying} ${office[0]}:8000`), office[0]);
+    t.equal(await first.sh(`kubectl exec deploy/web -- ${retrying} ${office[1]}:8000`), office[1]);
+    t.match(
+      await copy.sh(`kubectl exec deploy/web -- ${retrying} -w ' %{remote_ip}' web`),
+      /^10\.245\.\S+ 172\.20\.0\./,
+    );
+  });
+
+  await t.test('pods reach the chosen ports of localhost as host.flotilla.internal, and no others', async (t) => {
+    for (const port of [5432, 5433]) await laptop.start(serve(port, '127.0.0.1')).printed(/up/);
+    const ask = (port: number): string =>
+      `kubectl exec deploy/web -- curl -s host.flotilla.internal:${port} || echo $?`;
+    t.equal(await copy.sh(ask(5432)), '127.0.0.1');
+    t.equal(await copy.sh(ask(5433)), '7');
+    t.equal(await first.sh(ask(5432)), '7');
+  });
+});
