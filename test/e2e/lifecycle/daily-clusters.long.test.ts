@@ -73,10 +73,12 @@ await t.test('a named cluster', { skip: whereAllowed.skip || missingTools('kubec
     t.match(await sh('cd /; flotilla list'), /\ndemo +up +2 +no +flotilla-shop-demo-\w+ +\S+shop\/\.flotilla$/);
   });
 
-  await t.test('comes back with a plain `up` after a move, and refuses other members', async (t) => {
-    await sh('kubectl label node node-1 own=yes; flotilla node stop node-2; flotilla down');
+  await t.test('stops when it is moved, comes back with a plain `up`, and refuses other members', async (t) => {
+    await sh('kubectl label node node-1 own=yes; flotilla node stop node-2');
     await sh(`cd; mv shop store; echo "${configWith('{ labels: { disk: ssd } }')}" >store/c.yaml`);
     directory = 'store/src';
+    await untilPrints('cat ../.flotilla/demo/logs/up.log', /was moved or removed/);
+    await untilPrints('flotilla list', /demo +down/);
     await t.rejects(sh('flotilla up --members 3 --nodes 1 --detach'), /start it with --members 1/);
     t.match(await sh('flotilla up --detach'), /stopped until `node start`: node-2[^]*Cluster demo is up after/);
     const { metadata, spec } = await node('node-1');

@@ -17,7 +17,7 @@ import type { ProcessEvent } from '../manager/supervised-process.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { loadComponent } from '../plan/catalog.ts';
 import type { ClusterSpec, RuntimeSpec } from '../spec.ts';
-import { disownPods, isCopy, markAsOriginal } from '../state/origin.ts';
+import { disownPods, failWhenMoved, isCopy, markAsOriginal } from '../state/origin.ts';
 import { contextNameOf } from '../state/context-name.ts';
 import {
   type RunningCluster,
@@ -74,7 +74,8 @@ export class AlreadyUpError extends OperatingError {
 }
 
 /**
- * Starts the cluster and runs `whileUp` with it. Stops it when that returns, the signal is aborted, or a component fails.
+ * Starts the cluster and runs `whileUp` with it. Stops it when that returns, the signal is aborted, a component fails,
+ * or its state is moved.
  * @throws OperatingError whose message has one sentence per problem, for the user
  */
 export async function withLocalCluster(
@@ -191,7 +192,7 @@ export async function withLocalCluster(
   }
 
   try {
-    await unlessAborted(Promise.race([run(), assembly.failed]), signal);
+    await unlessAborted(Promise.race([run(), assembly.failed, failWhenMoved(state, clock, ended.signal)]), signal);
   } finally {
     ended.abort();
     // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.

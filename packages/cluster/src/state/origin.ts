@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError } from '@flotilla/base';
+import { type Clock, OperatingError, sleep } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import { shellQuote } from './running-file.ts';
 import type { StateDirectory } from './state-directory.ts';
@@ -24,6 +24,22 @@ export function isCopy({ origin }: StateDirectory): boolean {
 export function markAsOriginal({ origin }: StateDirectory): void {
   writeFileSync(origin, '', { flag: 'a', mode: 0o600 });
   if (textOf(origin) !== identityOf(origin)) writeFileSync(origin, `${identityOf(origin)}\n`);
+}
+
+const moveCheckPeriodMs = 1000;
+
+/**
+ * Running components hold absolute paths: after a move they would write to the old place, and find no volumes there.
+ * Resolves when the signal is aborted. @throws OperatingError `STATE_MOVED`
+ */
+export async function failWhenMoved(state: StateDirectory, clock: Clock, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    if (!existsSync(state.origin)) {
+      const text = `${state.root} was moved or removed, so its cluster has stopped: \`flotilla up\` starts it in its new place`;
+      throw new OperatingError('STATE_MOVED', text);
+    }
+    await sleep(clock, moveCheckPeriodMs, signal);
+  }
 }
 
 /** Removes the records by which a copy would adopt or kill the pods of its original. */
