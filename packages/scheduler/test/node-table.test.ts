@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
+import { parseLabelSelector } from '@flotilla/api';
 import { NodeTable } from '@flotilla/scheduler';
 import { node, pod } from './support/objects.ts';
 
@@ -125,4 +126,15 @@ t.test('after any sequence of changes the columns equal a recount', (t) => {
     }),
   );
   t.end();
+});
+
+t.test('a new selection looks only at pods with its label', async (t) => {
+  const table = new NodeTable();
+  const other = Proxy.revocable(pod('other', { labels: { app: 'db' } }), {});
+  table.putPod('default/other', other.proxy, 'a');
+  table.putPod('default/web', pod('web', { labels: { app: 'web' } }), 'b');
+  other.revoke();
+  const selector = parseLabelSelector('app=web');
+  const { rows, pods } = table.countsOf({ key: 'web', namespaces: undefined, selector, countsTerminating: true });
+  t.strictSame({ rows, pods }, { rows: [1], pods: [1] });
 });

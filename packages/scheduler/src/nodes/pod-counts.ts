@@ -1,6 +1,6 @@
 /**
  * Counts the pods of a selection on each node, and updates the counts as pods come and go. A new selection costs one
- * scan of all pods, and then one addition for each change.
+ * scan of the pods with its rarest label, and then one addition for each change.
  */
 import { type LabelRequirements, type Pod, matchesLabels } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
@@ -43,16 +43,16 @@ export function selects({ namespaces, selector, countsTerminating }: PodSelectio
 export class PodCounts {
   readonly #index = new SelectorIndex<Counted>();
   readonly #counted = createBoundedMap<string, Counted>(keptSelections, (dropped) => this.#index.delete(dropped));
-  /** `key=value` → how many placed pods have that label. */
-  readonly #labeled = new Tally();
+  /** `key=value` → the placed pods with that label. */
+  readonly #labeled = new Map<string, Set<PlacedPod>>();
 
   /** Row → how many selected pods it has. Live: valid until the next pod is placed or removed. */
   of(selection: PodSelection, placed: Iterable<PlacedPod>): PodsByRow {
     const known = this.#counted.get(selection.key);
     if (known) return known.byRow;
     const counted: Counted = { ...selection, byRow: new RowCounts() };
-    if (this.#maySelectAny(selection)) {
-      for (const { pod, row } of placed) if (selects(selection, pod)) counted.byRow.add(row, 1);
+    for (const some of this.#candidates(selection) ?? [placed]) {
+      for (const { pod, row } of some) if (selects(selection, pod)) counted.byRow.add(row, 1);
     }
     this.#counted.set(selection.key, counted);
     this.#index.add(counted);
@@ -60,20 +60,27 @@ export class PodCounts {
   }
 
   /** Counts a pod that was placed, or removed. */
-  count({ pod, row }: PlacedPod, amount: 1 | -1): void {
+  count(placed: PlacedPod, amount: 1 | -1): void {
+    const { pod, row } = placed;
     const { labels } = pod.metadata;
-    for (const key in labels) this.#labeled.add(`${key}=${labels[key]}`, amount);
+    for (const key in labels) {
+      const label = `${key}=${labels[key]}`;
+      const others = this.#labeled.get(label) ?? new Set();
+      if (amount === 1) this.#labeled.set(label, others.add(placed));
+      else if (others.delete(placed) && others.size === 0) this.#labeled.delete(label);
+    }
     this.#index.candidates(labels, (counted) => {
       if (selects(counted, pod)) counted.byRow.add(row, amount);
     });
   }
 
-  /** The selector of a new ReplicaSet asks for a label that no placed pod has, and so needs no scan. */
-  #maySelectAny({ selector }: PodSelection): boolean {
-    return selector.every(
-      ({ key, operator, values }) =>
-        operator !== 'in' || [...values].some((value) => this.#labeled.has(`${key}=${value}`)),
-    );
+  /** The pods that meet the narrowest `in` requirement, by value; undefined if there is none. */
+  #candidates({ selector }: PodSelection): readonly ReadonlySet<PlacedPod>[] | undefined {
+    const sizeOf = (sets: readonly ReadonlySet<PlacedPod>[]): number => sets.reduce((sum, { size }) => sum + size, 0);
+    return selector
+      .filter(({ operator }) => operator === 'in')
+      .map(({ key, values }) => [...values].flatMap((value) => this.#labeled.get(`${key}=${value}`) ?? []))
+      .sort((a, b) => sizeOf(a) - sizeOf(b))[0];
   }
 }
 
