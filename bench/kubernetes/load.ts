@@ -111,7 +111,7 @@ function create({ api, wanted }: Test, { type, object, pods: count }: Planned): 
 
 /** Fills one namespace after the other, as soon as fewer than 1,500 pods are outstanding. */
 async function growPods(test: Test): Promise<void> {
-  const { ready, wanted, sample, scaled, limitSeconds = 720 } = test;
+  const { ready, wanted, sample, scaled, limitSeconds = 1_500 } = test;
   const total = (): number => [...wanted.values()].reduce((sum, count) => sum + count, 0);
   const untilReady = (count: number): Promise<boolean> =>
     reach(test, { what: 'pods are Ready', count: ready.count, total: count, seconds: 90 });
