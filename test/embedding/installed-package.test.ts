@@ -36,7 +36,7 @@ t.test('the packed package', async (t) => {
     const linked = ['README.md', 'CHANGELOG.md'].flatMap((name) =>
       linksOf(join(directory, 'node_modules/flotilla', name)),
     );
-    const further = linked.filter((path) => existsSync(path)).flatMap(linksOf);
+    const further = linked.filter((path) => path.endsWith('.md') && existsSync(path)).flatMap(linksOf);
     t.ok(linked.length > 0);
     t.strictSame(
       [...linked, ...further].filter((path) => !existsSync(path)),
