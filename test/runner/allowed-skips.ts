@@ -43,6 +43,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'installed-package.test.ts',
       'interop/helm.test.ts',
       'killed-up.long.test.ts',
+      'local-upkeep.long.test.ts',
       'machine-access.long.test.ts',
       'machines/cluster.test.ts',
       'multicluster/fleet.long.test.ts',
