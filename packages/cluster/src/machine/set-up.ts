@@ -204,8 +204,11 @@ async function awaitPromotions(options: SetUpOptions): Promise<void> {
       const members = await listMembers(store);
       const own = members.find(({ name }) => name === record.nodeName);
       if (own?.isLearner === true) await markCandidate(store, own);
-      if ((await learnersDue(store, members)).length > 0) return 'the learners have not been promoted';
-      report(faultTolerance(members));
+      const due = await learnersDue(store, members);
+      // A promotion in between leaves none due, and `members` stale.
+      const tolerance = faultTolerance(await listMembers(store));
+      if (due.length > 0 || tolerance !== faultTolerance(members)) return 'the learners have not been promoted';
+      report(tolerance);
       return undefined;
     });
   await waitUntil(options, whatIsDue, 30_000).catch((error: unknown) => report(messageOf(error)));
