@@ -18,6 +18,9 @@ import {
   createCgroup,
   createParentCgroup,
   delegatedCgroup,
+  descendantsOf,
+  identify,
+  isRunning,
   mayManageCgroup,
   processesInCgroup,
   readCgroupFile,
@@ -95,8 +98,11 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
       });
       await once(owner.stdout, 'data');
       test.equal(childCgroupNames(parent).length, 1);
+      const orphans = descendantsOf(owner.pid ?? 0).flatMap((pid) => identify(pid) ?? []);
       owner.kill('SIGKILL');
       await until(() => childCgroupNames(parent).length === 0);
+      // A container's waiter may still be writing the exit code into the directory.
+      await until(() => !orphans.some(isRunning));
     },
   );
 
