@@ -15,6 +15,12 @@ export interface WindowLimits {
   readonly maxAgeMs: number;
 }
 
+export interface WindowOptions {
+  readonly limits: WindowLimits;
+  readonly clock: Clock;
+  readonly onDropped?: (event: CacheEvent) => void;
+}
+
 export interface EventWindow {
   /** Events with a greater revision are all here. */
   readonly start: number;
@@ -36,7 +42,7 @@ function bytesOf({ previous }: CacheEvent): number {
 }
 
 /** @param start the revision of the list that the window follows. */
-export function createEventWindow(limits: WindowLimits, clock: Clock, start: number): EventWindow {
+export function createEventWindow({ limits, clock, onDropped }: WindowOptions, start: number): EventWindow {
   const { capacity, maxBytes, maxAgeMs } = limits;
   /** Undefined where an event was dropped. */
   let entries: (Entry | undefined)[] = [];
@@ -53,6 +59,7 @@ export function createEventWindow(limits: WindowLimits, clock: Clock, start: num
     for (let entry = entries[head]; entry?.event.revision === revision; entry = entries[head]) {
       bytes -= bytesOf(entry.event);
       entries[head++] = undefined;
+      onDropped?.(entry.event);
     }
   };
 

@@ -10,15 +10,8 @@
  *
  * Invariants: `objects` is the store's state of the prefix at `revision`; the window holds every event after its start.
  */
-import {
-  type Clock,
-  InFlightMap,
-  type Logger,
-  type BoundedMap,
-  createBoundedMap,
-  messageOf,
-  unlessAborted,
-} from '@flotilla/base';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type Clock, InFlightMap, type Logger, markHandled, messageOf, unlessAborted } from '@flotilla/base';
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
@@ -77,8 +70,8 @@ export class KindCache implements Subscriber {
   readonly #unreadable = new Set<string>();
   /** The objects that this server is writing, by key, until the store reports a change there. */
   readonly #drafts = new InFlightMap<string, Draft>();
-  /** The keys that were written last. The versions of all others are packed. */
-  readonly #recentKeys: BoundedMap<string, Pick<Version, 'key' | 'revision'>>;
+  /** In a larger collection, a version is packed when its event leaves the window. */
+  readonly #unpackedMax: number;
   readonly #pack = createPacker();
   #keys = new SortedKeys();
   #byNode = new MultiMap<Version>();
@@ -91,7 +84,7 @@ export class KindCache implements Subscriber {
   constructor(options: KindCacheOptions) {
     this.#options = options;
     const { client, clock, logger, resource, window } = options;
-    this.#recentKeys = createBoundedMap(window.capacity, (written) => this.#packPresent(written));
+    this.#unpackedMax = window.capacity / 4;
     this.#recent = new RecentEvents({
       client,
       clock,
@@ -99,6 +92,7 @@ export class KindCache implements Subscriber {
       limits: window,
       prefix: resource.storagePrefix,
       decode: (kv) => this.#decode(kv, keyOf(kv)),
+      onDropped: ({ current }) => current && this.#packIfPresent(current),
     });
   }
 
@@ -288,21 +282,26 @@ export class KindCache implements Subscriber {
   }
 
   async #read(): Promise<{ objects: Map<string, Version>; revision: number }> {
-    const { client, resource, window } = this.#options;
-    const { rangeEnd } = prefixRange(resource.storagePrefix);
+    const { client, resource } = this.#options;
     const objects = new Map<string, Version>();
-    let revision = 0;
-    let key = resource.storagePrefix;
+    const readPage = (key: string, revision: number) =>
+      client.kv.range({ ...prefixRange(resource.storagePrefix), key, limit: loadPageLimit, revision });
+    let page = await readPage(resource.storagePrefix, 0);
+    const { revision } = page.header;
     for (;;) {
-      const page = await client.kv.range({ key, ...(rangeEnd && { rangeEnd }), limit: loadPageLimit, revision });
-      if (revision === 0) revision = page.header.revision;
+      const last = page.more ? page.kvs.at(-1) : undefined;
+      const next = last && readPage(`${keyOf(last)}\0`, revision);
+      if (next) {
+        // Let the request leave, so that the store reads the next page while this one is decoded.
+        markHandled(next);
+        await nextTurn();
+      }
       for (const kv of page.kvs) {
         const version = this.#presentVersion(kv);
-        if (version) objects.set(version.key, objects.size < window.capacity ? version : this.#pack(version));
+        if (version) objects.set(version.key, objects.size < this.#unpackedMax ? version : this.#pack(version));
       }
-      const last = page.kvs.at(-1);
-      if (!page.more || !last) return { objects, revision };
-      key = `${keyOf(last)}\0`;
+      if (!next) return { objects, revision };
+      page = await next;
     }
   }
 
@@ -326,11 +325,10 @@ export class KindCache implements Subscriber {
     }
   }
 
-  #packPresent({ key, revision }: Pick<Version, 'key' | 'revision'>): void {
-    const version = this.#objects.get(key);
-    if (version?.revision !== revision) return;
+  #packIfPresent(version: Version): void {
+    if (this.size <= this.#unpackedMax || this.#objects.get(version.key) !== version) return;
     const packed = this.#pack(version);
-    this.#objects.set(key, packed);
+    this.#objects.set(version.key, packed);
     this.#byNode.delete(nodeNameField(version), version);
     this.#byNode.add(nodeNameField(packed), packed);
   }
@@ -347,7 +345,6 @@ export class KindCache implements Subscriber {
       this.#byNode.add(nodeNameField(current), current);
       if (!previous) this.#keys.add(key);
       this.#objects.set(key, current);
-      this.#recentKeys.set(key, { key, revision });
     } else {
       this.#objects.delete(key);
       this.#keys.delete(key);

@@ -12,6 +12,13 @@ import type { Version } from './version.ts';
 
 type Pieces = readonly string[];
 
+interface Base {
+  readonly text: string;
+  readonly pieces: Pieces;
+  /** The position of each piece in `text`. */
+  readonly starts: readonly number[];
+}
+
 const separator = '"';
 /** A version that would keep more than this share of its size stays as it is, and becomes a base. */
 const packedShareMax = 0.4;
@@ -25,11 +32,11 @@ class PackedVersion implements Version {
   readonly labels: Version['labels'];
   readonly fields: Version['fields'];
   readonly size: number;
-  readonly #base: Pieces;
+  readonly #base: Base;
   /** The index and the text of each piece that differs. */
   readonly #changes: string;
 
-  constructor({ key, revision, apiVersion, labels, fields, bytes }: Version, base: Pieces, changes: string) {
+  constructor({ key, revision, apiVersion, labels, fields, bytes }: Version, base: Base, changes: string) {
     this.key = key;
     this.revision = revision;
     this.apiVersion = apiVersion;
@@ -41,10 +48,17 @@ class PackedVersion implements Version {
   }
 
   get bytes(): Buffer {
-    const pieces = [...this.#base];
+    const { text, pieces, starts } = this.#base;
     const changes = this.#changes.split(separator);
-    for (let at = 1; at < changes.length; at += 2) pieces[Number(changes[at - 1])] = changes[at] ?? '';
-    return Buffer.from(pieces.join(separator), 'latin1');
+    let json = '';
+    let copied = 0;
+    for (let at = 1; at < changes.length; at += 2) {
+      const index = Number(changes[at - 1]);
+      const start = starts[index] ?? 0;
+      json += text.slice(copied, start) + changes[at];
+      copied = start + (pieces[index]?.length ?? 0);
+    }
+    return Buffer.from(json + text.slice(copied), 'latin1');
   }
 }
 
@@ -55,18 +69,28 @@ export function sizeOfVersion(version: Version): number {
 
 /** Returns a function that packs the versions of one kind, where that pays. */
 export function createPacker(): (version: Version) => Version {
-  const bases = createBoundedMap<number, Pieces>(basesMax);
+  const bases = createBoundedMap<number, Base>(basesMax);
   return (version) => {
     if (version instanceof PackedVersion || version.isOutdated || version.bytes.length > versionMaxBytes)
       return version;
-    const pieces = version.bytes.toString('latin1').split(separator);
+    const text = version.bytes.toString('latin1');
+    const pieces = text.split(separator);
     const base = bases.get(pieces.length);
-    const changes = base && changesOf(pieces, base);
+    const changes = base && changesOf(pieces, base.pieces);
     if (base && changes !== undefined && changes.length <= packedShareMax * version.bytes.length)
       return new PackedVersion(version, base, changes);
-    bases.set(pieces.length, pieces);
+    bases.set(pieces.length, { text, pieces, starts: startsOf(pieces) });
     return version;
   };
+}
+
+function startsOf(pieces: Pieces): readonly number[] {
+  let next = 0;
+  return pieces.map(({ length }) => {
+    const start = next;
+    next += length + separator.length;
+    return start;
+  });
 }
 
 function changesOf(pieces: Pieces, base: Pieces): string {

@@ -3,17 +3,15 @@
  * begins before the window, older events are read from the store, as far as the store has them and the window has capacity.
  * So a server that has just started can continue the watches of its predecessor.
  */
-import { type Clock, type Logger, OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
+import { type Logger, OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
 import { CompactedError, type EtcdClient, type KeyValue, type WatchEvent, allKeys } from '@flotilla/etcd-client';
 import { CacheEvent } from './cache-event.ts';
-import { type EventWindow, type WindowLimits, createEventWindow } from './event-window.ts';
+import { type EventWindow, type WindowOptions, createEventWindow } from './event-window.ts';
 import type { Version } from './version.ts';
 
-export interface RecentEventsOptions {
+export interface RecentEventsOptions extends WindowOptions {
   readonly client: EtcdClient;
-  readonly clock: Clock;
   readonly logger: Logger;
-  readonly limits: WindowLimits;
   /** The prefix of the kind's keys. */
   readonly prefix: string;
   /** Undefined for a value that is no object. */
@@ -75,7 +73,7 @@ export class RecentEvents {
   }
 
   #windowFrom(revision: number): EventWindow {
-    return createEventWindow(this.#options.limits, this.#options.clock, revision);
+    return createEventWindow(this.#options, revision);
   }
 
   /** Either the window begins at the wanted revision afterwards, or `#reachable` lies behind that. */

@@ -1,5 +1,6 @@
 /** The API server's own writes: the objects that must exist before it is ready, and its background controllers. */
 import { setMaxListeners } from 'node:events';
+import { pods } from '@flotilla/api';
 import { createBackoff, messageOf, sleep, unlessAborted } from '@flotilla/base';
 import { keepAuthenticationSettings } from '../aggregation/authentication-settings.ts';
 import { keepOwnApiServices } from '../aggregation/own-api-services.ts';
@@ -47,6 +48,15 @@ async function ensureSystemObjects(core: Core, context: WriteContext): Promise<v
   ]);
 }
 
+/** Other caches load at their first use. With 150,000 pods, the first reader would wait for half a minute. */
+async function warmPodCache({ caches, logger }: Core, signal: AbortSignal): Promise<void> {
+  try {
+    await caches.of(pods.resource).loaded(signal);
+  } catch (error) {
+    logger.warn('failed to sync a watch cache', { resource: pods.plural, error: messageOf(error) });
+  }
+}
+
 /** They run until the core is closed. */
 export function startControllers(core: Core, options: ApiServerOptions): void {
   const { kinds, registry, client, storeWatch, caches, reader, services, flow, tasks, clock, randomness, logger } =
@@ -57,6 +67,7 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   const context = systemContext(tasks.signal);
   const common = { registry, storeWatch, reader, context, clock, logger };
 
+  tasks.run('pod cache warm-up', (signal) => warmPodCache(core, signal));
   tasks.run('service IP repair', () => services.keep(registry, context));
   tasks.run('flow control configuration', () => followFlowConfiguration({ ...common, control: flow, caches }));
   tasks.run('APIService auto-registration', () => keepOwnApiServices({ ...common, kinds, client, randomness }));

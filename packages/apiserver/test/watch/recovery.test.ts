@@ -1,8 +1,10 @@
+import { EventEmitter, once } from 'node:events';
+import { silentLogger } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
 import { cuttable } from '../support/cut.ts';
-import { configMap, configMaps } from '../support/objects.ts';
+import { configMap, configMaps, pod, pods } from '../support/objects.ts';
 
 const cluster = await startCluster();
 const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
@@ -118,4 +120,22 @@ t.test('a request ends after the time that its client names', async (t) => {
   // The server would wait for this version for seconds, and then call it too large.
   const ahead = await near.get(`${configMaps}?resourceVersion=999999999&timeout=10ms`);
   t.match(ahead, { code: 504, text: 'within the allotted timeout' });
+});
+
+t.test('a new server loads all pages of pods before anybody asks', async (t) => {
+  const { json: model } = await near.create(pods, pod('model'));
+  const names = Array.from({ length: 2_100 }, (_, index) => `p-${1_000 + index}`);
+  const put = (name: string, value: string) => store.kv.put({ key: `/registry/pods/many/${name}`, value });
+  await Promise.all(
+    names.map((name) => put(name, JSON.stringify({ ...model, metadata: { name, namespace: 'many' } }))),
+  );
+  await put('the-last', 'undecodable');
+
+  const log = new EventEmitter();
+  const [server] = await Promise.all([
+    cluster.another({ logger: { ...silentLogger, error: (message) => void log.emit(message) } }),
+    once(log, 'failed to decode a stored value'),
+  ]);
+  const { json } = await cluster.client(cluster.admin, server).get('/api/v1/namespaces/many/pods');
+  t.equal(json.items.map(({ metadata }) => metadata.name).join(), names.join());
 });
