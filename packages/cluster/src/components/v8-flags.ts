@@ -110,7 +110,8 @@ const headroomMebibytes = { small: 24, large: 64 };
 const growthPercent = { least: 30, most: 300 };
 
 /** Adjusts both generations after each collection, and so needs no timer that would wake a process at rest. */
-function sizeHeapByLiveData(leastSemiSpace = Number(process.env[clusterVariable] ?? 16)): void {
+function sizeHeapByLiveData(): void {
+  const leastSemiSpace = Number(process.env[clusterVariable] ?? 16);
   let [semiSpace, collectedMs, mayGrow] = [leastSemiSpace, performance.now(), true];
   const afterFullCollection = (): void => {
     const { used_heap_size: used, external_memory: buffers } = getHeapStatistics();

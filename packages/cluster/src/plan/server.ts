@@ -65,6 +65,8 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
     // The API servers have caches of their own. And between two compactions, a burst of 150,000 pods writes more than etcd's default quota.
     'value-cache-bytes': 16 * 1024 ** 2,
     'quota-backend-bytes': 8 * 1024 ** 3,
+    // The log is in memory too. Frequent truncations keep it near the 5,000 entries that slow followers may need.
+    'snapshot-count': 1_000,
     ...memberTls(input),
     // A host checks for itself (membership/voters.ts). etcd's checks let a dead member block its own replacement.
     ...(machine.host && { 'strict-reconfig-check': false, 'max-learners': 32, 'follow-peer-urls': true }),
