@@ -32,7 +32,9 @@ export class CpuRates {
   /** Adds a reading; undefined while the rate is not known. @param startedAtMs when the counter was 0 */
   rateOf(key: string, now: CpuReading, startedAtMs: number): CpuRate | undefined {
     const fromStart = startedAtMs >= this.#sinceMs ? [{ atMs: startedAtMs, totalNs: 0n }] : [];
-    const readings = this.#readings.get(key) ?? fromStart;
+    const known = this.#readings.get(key) ?? fromStart;
+    const wasClockSetBack = (known.at(-1)?.atMs ?? 0) > now.atMs + windowOfYoungMinMs;
+    const readings = wasClockSetBack ? [] : known;
     const isOldEnough = ({ atMs }: CpuReading): boolean => now.atMs - atMs >= windowMinMs;
     while (readings[1] && isOldEnough(readings[1])) readings.shift();
     const [base] = readings;

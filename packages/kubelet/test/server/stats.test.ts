@@ -12,6 +12,8 @@ t.test('a rate is taken over five seconds at least, and from the start of what i
   t.same(rateAt(12_000, 1_000, 10_000), { nanoCores: 500_000_000, windowMs: 2_000 });
   t.same(rateAt(20_000, 1_000, 10_000), { nanoCores: 0, windowMs: 8_000 });
   t.same(rateAt(21_000, 2_000, 10_000), { nanoCores: 111_111_111, windowMs: 9_000 }, 'a burst is no trend');
+  t.equal(rateAt(2_000, 2_000, 10_000), undefined, 'the clock was set back');
+  t.same(rateAt(4_000, 3_000, 10_000), { nanoCores: 500_000_000, windowMs: 2_000 });
   t.end();
 });
 
