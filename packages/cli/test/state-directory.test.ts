@@ -18,6 +18,7 @@ import { systemClock } from '@flotilla/base';
 import { chooseRunning, runDown } from '@flotilla/cli';
 import { etcdctlEnvironment, prepareStateDirectory, processIdentity, stateDirectory } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
+import { kubeconfigOfEnvironment } from '../dist/commands/choose-cluster.js';
 
 const somebodyElse = 65_534;
 const needsRoot = process.getuid?.() === 0 ? false : 'only root can make files of another user';
@@ -159,4 +160,14 @@ t.test('down is content with a supervisor that ends just before it is asked to',
     throw Object.assign(new Error('kill ESRCH'), { code: 'ESRCH' });
   });
   t.equal(await runDown({ stateDir: base }, systemClock), 'mine');
+});
+
+t.test('of the files in $KUBECONFIG, the first with a current context counts', async (t) => {
+  const { base } = prepared(t);
+  const files = { unset: 'current-context: ""\n', yaml: 'current-context: a', json: '{"current-context":"b"}' };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(base, name), text);
+  const chosen = (...names: readonly string[]) =>
+    kubeconfigOfEnvironment({ KUBECONFIG: names.map((name) => join(base, name)).join(':') });
+  t.equal(chosen('missing', 'unset', 'yaml', 'json'), join(base, 'yaml'));
+  t.equal(chosen('unset', 'json', 'yaml'), join(base, 'json'));
 });

@@ -179,7 +179,16 @@ export function localClusterOfKubeconfig(choice: KubeconfigChoice): RunningClust
 /** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */
 function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== nearestStateBase;
-  return choice.kubeconfig ?? (named ? undefined : choice.env['KUBECONFIG']?.split(':').find((file) => file !== ''));
+  return choice.kubeconfig ?? (named ? undefined : kubeconfigOfEnvironment(choice.env));
+}
+
+/** As in kubectl, the first file of `$KUBECONFIG` that sets a current context decides. That file must define the context too. */
+export function kubeconfigOfEnvironment(env: KubeconfigChoice['env']): string | undefined {
+  const files = (env['KUBECONFIG'] ?? '').split(':').filter((file) => file !== '');
+  const setsContext = (file: string): boolean =>
+    statSync(file, { throwIfNoEntry: false })?.isFile() === true &&
+    /(?:^current-context|"current-context"): *["']?[^\s"']/m.test(readFileSync(file, 'utf8'));
+  return (files.length > 1 ? files.find(setsContext) : undefined) ?? files[0];
 }
 
 /** The named kubeconfig, unless a local cluster is up or it belongs to one that is down. */

@@ -1,7 +1,7 @@
 /** Our verbs are a small part of kubectl's. For the rest, the user gets the same command line for kubectl. */
 import { OperatingError } from '@flotilla/base';
 import { Command, type CommanderError } from 'commander';
-import { type KubeconfigChoice, chooseKubeconfig } from '../commands/choose-cluster.ts';
+import { type KubeconfigChoice, chooseKubeconfig, kubeconfigOfEnvironment } from '../commands/choose-cluster.ts';
 import { pathWord, shellWord } from '../terminal/hints.ts';
 import { withChoice } from './cluster-flags.ts';
 
@@ -33,7 +33,7 @@ export function kubectlHint(args: readonly string[], env: KubeconfigChoice['env'
   const rest = [...operands, ...unknown, ...args.slice(end)].map(shellWord).join(' ');
   try {
     const kubeconfig = chooseKubeconfig({ ...parser.opts<KubeconfigChoice>(), env });
-    const flag = kubeconfig === env['KUBECONFIG'] ? '' : `--kubeconfig ${pathWord(kubeconfig)} `;
+    const flag = kubeconfig === kubeconfigOfEnvironment(env) ? '' : `--kubeconfig ${pathWord(kubeconfig)} `;
     return `use kubectl for that: kubectl ${flag}${rest}`;
   } catch (error) {
     if (!(error instanceof OperatingError)) throw error;
