@@ -135,6 +135,20 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     await untilStart(3);
   });
 
+  await t.test('a webhook that refuses Nodes costs no pod when the ranges move', fullSizeOnly, async (t) => {
+    await flotilla('apply -f -', webhookFor('nodes, services'));
+    await flotilla('down');
+    const network = { podRange: '172.22.0.0/16', serviceRange: '172.20.0.0/24' };
+    writeFileSync(join(project, 'single.yaml'), JSON.stringify({ network }));
+    await flotilla('up --detach --config ./single.yaml');
+    await until('the Node is refused', async () => /a Node can't be made to match/.test(await flotilla('status')));
+    t.match(await flotilla('get nodes,pods'), /node-1[^]*db/);
+    await until('the API has moved', async () => (await flotilla('get services')).includes('172.20.0.1'));
+    await flotilla('delete validatingwebhookconfiguration left-over');
+    await until('the Node has moved', async () => (await flotilla('get nodes -o yaml')).includes('172.22.0.0/24'));
+    t.match(await flotilla('get pods'), 'db');
+  });
+
   await t.test('destroy asks first, and removes only a cluster', async (t) => {
     const base = join(project, '.flotilla');
     writeFileSync(join(base, 'notes'), '');

@@ -75,6 +75,10 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   if (intervalMs > 0) tasks.run('compactor', (signal) => runCompactor({ client, clock, logger, intervalMs }, signal));
   if (legacyUses) tasks.run('legacy token tracking', () => legacyUses.run(common));
   if (advertised && range) {
-    tasks.run('kubernetes Service', () => advertiseServer({ ...common, client, range, own: advertised }));
+    // A webhook's own pod may need this Service, so it passes no admission either.
+    const exempt = { ...context, isConsequence: true };
+    tasks.run('kubernetes Service', () =>
+      advertiseServer({ ...common, context: exempt, client, range, own: advertised }),
+    );
   }
 }

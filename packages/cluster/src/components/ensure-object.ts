@@ -1,5 +1,5 @@
 /** Keeps the objects that a cluster writes for itself. */
-import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { type Running, allEnded, createTaskGroup, isRecord, messageOf, sleep } from '@flotilla/base';
 import type { WantedObject } from '../trust/objects.ts';
 import { type ComponentContext, adminApi } from './component.ts';
@@ -53,8 +53,14 @@ export async function ensure(
   const resource = api.resource(type);
   const present = await unlessNotFound(resource.get(object.metadata, { signal }));
   if (present && (isEditable === true || includes(present, object))) return;
-  if (present && !includes(present, immutable)) await resource.delete(object.metadata, {}, { signal });
   const body = { apiVersion: type.apiVersion, kind: type.kind, ...object };
+  if (present && !includes(present, immutable)) {
+    // The old object stays unless admission accepts its replacement.
+    await resource.create(body, { dryRun: true, signal }).catch((error: unknown) => {
+      if (!isAlreadyExists(error)) throw error;
+    });
+    await resource.delete(object.metadata, {}, { signal });
+  }
   await resource.patch(object.metadata, { type: 'application/apply-patch+yaml', body, force: true }, { signal });
 }
 
