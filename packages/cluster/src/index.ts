@@ -36,7 +36,7 @@ export type { ComponentPlan } from './plan/planning.ts';
 export type { ClusterSpec } from './spec.ts';
 export { contextNameOf } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
-export { isCopy } from './state/origin.ts';
+export { failWhenMoved, isCopy, markAsOriginal } from './state/origin.ts';
 export { isServer, readMachineRecord } from './state/machine-record.ts';
 export { processIdentity } from './state/process-identity.ts';
 export {

@@ -139,14 +139,7 @@ export function refuseIfMachineIsHidden(choice: ClusterChoice): void {
 
 /** The kubeconfig that was named, that of the environment, that of the local cluster that is up, or this server's. */
 export function chooseKubeconfig(choice: KubeconfigChoice): string {
-  return namedKubeconfig(choice) ?? machineKubeconfig(choice) ?? kubeconfigOf(chooseRunning(choice), choice);
-}
-
-/** @throws OperatingError `STATE_MOVED`. The old path may be another cluster's by now. */
-function kubeconfigOf({ cluster, kubeconfig, pid }: RunningCluster, { stateDir }: ClusterChoice): string {
-  if (readRunning(stateDirectoryAt(dirname(kubeconfig)).running)?.pid === pid) return kubeconfig;
-  const remedy = `restart it with \`${ownCommand} down${stateFlag(stateDir)}\` and \`up\``;
-  throw new OperatingError('STATE_MOVED', `the state of cluster ${cluster} was moved while it ran: ${remedy}`);
+  return namedKubeconfig(choice) ?? machineKubeconfig(choice) ?? chooseRunning(choice).kubeconfig;
 }
 
 /** The name of this machine's node, if it is one of `init` or `join`. */

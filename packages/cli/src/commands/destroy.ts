@@ -1,4 +1,5 @@
 /** `flotilla destroy`: stops a local cluster, and removes its state. */
+import { realpathSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
 import { readRunning, removeRegistrations, stateDirectory } from '@flotilla/cluster';
@@ -20,7 +21,8 @@ export async function runDestroy(options: DestroyOptions): Promise<string> {
   const { stateDir, yes = false } = options;
   const cluster = chooseName(options);
   const state = stateDirectory(cluster, stateDir);
-  if (!yes) await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(state.root)})`);
+  if (!yes)
+    await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`);
   if (readRunning(state.running)) await runDown({ stateDir, cluster }, systemClock);
   await removeRegistrations(state).catch((error: unknown) =>
     process.stderr.write(`Warning: a kubeconfig or a service may still name this cluster: ${messageOf(error)}\n`),

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import type { Clock } from '@flotilla/base';
 import { removeMemoryDirectoriesBelow, removeTree } from '@flotilla/linux';
 import { endKeptNamespaces } from '@flotilla/runtime';
@@ -9,5 +9,7 @@ import type { StateDirectory } from './state-directory.ts';
 export async function destroyState(state: StateDirectory, clock: Clock): Promise<void> {
   if (existsSync(state.keptNamespaces) && !isCopy(state)) await endKeptNamespaces(state.keptNamespaces, clock);
   await removeMemoryDirectoriesBelow(state.root);
+  // The directory may be a symlink to another disk.
+  await removeTree(realpathSync(state.root));
   await removeTree(state.root);
 }

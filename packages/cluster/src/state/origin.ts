@@ -1,12 +1,13 @@
 /**
  * Tells a state directory from its copies. The file `origin` holds its own inode number and the machine's id: a rename
- * keeps both, while a copy, a restored archive or a move to another file system does not.
+ * keeps both, while a copy, a restored archive or a move to another file system does not. A file system snapshot keeps
+ * both too, so a second line has the file's path at the last start, where a snapshot finds its original.
  */
-import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
-import { shellQuote } from './running-file.ts';
+import { directoryIdOf, shellQuote } from './running-file.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 const textOf = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '');
@@ -17,13 +18,21 @@ function identityOf(file: string): string {
 
 /** False for a directory that was never marked. */
 export function isCopy({ origin }: StateDirectory): boolean {
-  return textOf(origin) !== '' && textOf(origin) !== identityOf(origin);
+  const [identity, ...lines] = textOf(origin).split('\n');
+  if (identity === '') return false;
+  if (identity !== identityOf(origin)) return true;
+  const original = lines.join('\n');
+  return existsSync(original) && identityOf(original) === identity && directoryIdOf(original) !== directoryIdOf(origin);
 }
 
 /** Writes nothing if it is marked already, so a restart needs no free disk space. */
-export function markAsOriginal({ origin }: StateDirectory): void {
+export function markAsOriginal(state: StateDirectory): void {
+  const { origin } = state;
+  // It may be a hard link to the original's.
+  if (isCopy(state)) rmSync(origin);
   writeFileSync(origin, '', { flag: 'a', mode: 0o600 });
-  if (textOf(origin) !== identityOf(origin)) writeFileSync(origin, `${identityOf(origin)}\n`);
+  const text = `${identityOf(origin)}\n${realpathSync(origin)}`;
+  if (textOf(origin) !== text) writeFileSync(origin, `${text}\n`);
 }
 
 const moveCheckPeriodMs = 1000;
@@ -33,8 +42,9 @@ const moveCheckPeriodMs = 1000;
  * Resolves when the signal is aborted. @throws OperatingError `STATE_MOVED`
  */
 export async function failWhenMoved(state: StateDirectory, clock: Clock, signal: AbortSignal): Promise<void> {
+  const directoryId = directoryIdOf(state.origin);
   while (!signal.aborted) {
-    if (!existsSync(state.origin)) {
+    if (!existsSync(state.origin) || directoryIdOf(state.origin) !== directoryId) {
       const text = `${state.root} was moved or removed, so its cluster has stopped: \`flotilla up\` starts it in its new place`;
       throw new OperatingError('STATE_MOVED', text);
     }

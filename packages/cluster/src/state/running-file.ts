@@ -47,7 +47,8 @@ export interface RunningCluster {
   readonly processes: readonly RunningProcess[];
 }
 
-function directoryIdOf(file: string): string {
+/** Device and inode of a file's directory. */
+export function directoryIdOf(file: string): string {
   const { dev, ino } = statSync(dirname(file), { bigint: true });
   return `${dev}:${ino}`;
 }
