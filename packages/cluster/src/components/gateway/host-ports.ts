@@ -16,21 +16,24 @@ export async function forwardHostPort(
   const maxPerClient = defaultEgressLimits().connections;
   const connections = limitConnections(server, { name: hostName, isProxy: true, maxPerClient, logger });
   server.on('error', (error) => logger.warn('failed to accept a connection', { ...place, reason: messageOf(error) }));
-  server.on('connection', (client: Socket) => void forward(client, place.port));
+  server.on('connection', (client: Socket) => void forward(client, place.port, logger));
   return () => {
     server.close();
     connections.destroyAll();
   };
 }
 
-async function forward(client: Socket, port: number): Promise<void> {
+async function forward(client: Socket, port: number, logger: Logger): Promise<void> {
   if (client.destroyed) return;
   client.allowHalfOpen = true;
   client.setNoDelay().on('error', () => client.destroy());
   // A server that listens at `localhost` may have only the IPv6 address.
-  const upstream = await dialTcp({ host: loopback, port })
-    .catch(() => dialTcp({ host: '::1', port }))
-    .catch(() => undefined);
+  const upstream = await dialTcp({ host: loopback, port }).catch((ipv4: unknown) =>
+    dialTcp({ host: '::1', port }).catch((ipv6: unknown) => {
+      logger.debug('failed to connect to a host port', { port, ipv4: messageOf(ipv4), ipv6: messageOf(ipv6) });
+      return undefined;
+    }),
+  );
   if (client.destroyed) upstream?.destroy();
   else if (upstream) joinSockets(client, upstream);
   else client.resetAndDestroy();
