@@ -3,7 +3,7 @@
  * mapping, so it reads the files of subordinate ids, and an archive has the owners that containers see.
  */
 import { once } from 'node:events';
-import { chmodSync, lstatSync, mkdtempSync, readdirSync, renameSync } from 'node:fs';
+import { chmodSync, existsSync, lstatSync, mkdtempSync, readdirSync, renameSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { OperatingError, codeOf } from '@flotilla/base';
@@ -28,6 +28,8 @@ export async function packTree(directory: string, { archive, signal }: ArchiveOp
   const options = { directory, signal, maxCode: process.platform === 'linux' ? 1 : 0 };
   if (archive === '-') return runTar(['-cf', '-', '.'], options);
   const target = resolve(archive);
+  if (!existsSync(`${dirname(target)}/`))
+    throw new OperatingError('ARCHIVE_FAILED', `there is no directory ${dirname(target)}: create it first`);
   // A link, a device or a pipe must not be replaced.
   if (lstatSync(target, { throwIfNoEntry: false })?.isFile() === false) return runTar(['-caf', target, '.'], options);
   const draft = join(mkdtempSync(join(dirname(target), '.export-')), basename(target));

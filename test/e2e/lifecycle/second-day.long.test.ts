@@ -117,6 +117,7 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
 
   await t.test('a volume is exported and imported with its owners', async (t) => {
     t.match(await run('volume export data -o data.tgz'), { code: 0, stderr: /pod db uses the claim/ });
+    t.match(await run('volume export data -o gone/data.tgz'), { code: 1, stderr: /there is no directory .*gone: / });
     t.match(await run('volume import data data.tgz --replace'), { code: 1, stderr: /is used by pod db/ });
     await flotilla('apply -f -', database.split('---')[0]?.replace('name: data', 'name: restored'));
     await flotilla('volume import restored data.tgz');
