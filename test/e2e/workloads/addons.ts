@@ -45,6 +45,11 @@ export async function testAddons(t: Test, cluster: Cluster): Promise<void> {
     await addons('disable', 'dashboard', 'metrics', 'storage');
     t.equal((await addons('list')).stdout.match(/^\S+ +disabled /gm)?.length, 9);
     await eventually('the ingress controller has stopped', async () => !(await servesIngress()));
+    await eventually('`url` says that it does not answer', async () =>
+      /^Ingress \S+old: \(! no answer \(.+addons list/.test(
+        (await cluster.flotilla('url', `--namespace=${cluster.namespace}`)).stdout,
+      ),
+    );
     t.match((await createIngress('new')).stderr, /^Warning: .*flotilla addons enable ingress/);
     t.match(await cluster.kubectl('top', 'nodes'), { code: 1, stderr: 'flotilla addons enable metrics' });
     t.match(await page(), { code: 1, stderr: 'ServiceUnavailable' });

@@ -1,7 +1,7 @@
 /** `flotilla url`: where Services and Ingresses answer on this machine. */
 import type { Event, Ingress, KubeObject, Service } from '@flotilla/api';
 import { ingressUrls, portUrl, serviceProblem, serviceUrls } from '@flotilla/api/urls';
-import { OperatingError, dialTcp, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { OperatingError, codeOf, dialTcp, messageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { type KubeConnection, successful } from '@flotilla/sdk';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
@@ -10,6 +10,7 @@ const dialTimeoutMs = 2000;
 /** An object that was just created gets this long for its address. */
 const addressTimeoutMs = 5000;
 const pollMs = 100;
+const controllerHint = 'does its controller run (`flotilla addons list`)?';
 
 interface Scope {
   readonly connection: KubeConnection;
@@ -20,13 +21,21 @@ type Finding = { readonly urls: readonly string[] } | { readonly problem: string
 
 /** A line for each Ingress and Service of the namespace that has a URL. @throws OperatingError `NOT_SERVED_HERE` if none has */
 export async function allUrls(scope: Scope): Promise<string> {
+  const ingresses = await list<Ingress>(scope, 'ingresses');
   const lines = [
-    ...(await list<Ingress>(scope, 'ingresses')).flatMap((one) => ingressLine(one) ?? []),
+    ...(await Promise.all(ingresses.map(checkedLine))).flatMap((line) => line ?? []),
     ...(await list<Service>(scope, 'services')).flatMap((one) => serviceLine(one) ?? []),
   ];
   if (lines.length > 0) return lines.join('\n');
   const message = `nothing in namespace ${scope.namespace} has a URL: create an Ingress, or a Service of type LoadBalancer`;
   throw new OperatingError('NOT_SERVED_HERE', message);
+}
+
+/** An Ingress keeps its status after its controller has stopped, as when the add-on is disabled. */
+async function checkedLine(ingress: Ingress): Promise<string | undefined> {
+  const { urls, failure } = await answering(ingressUrls(ingress));
+  if (urls.length > 0 || failure === '') return ingressLine(ingress);
+  return ingressLine(ingress, `no answer${failure}: ${controllerHint}`);
 }
 
 /**
@@ -62,13 +71,15 @@ async function find(scope: Scope, target: string): Promise<Finding> {
 
 async function ofService(scope: Scope, service: Service): Promise<Finding> {
   const [published, problem] = [serviceUrls(service), serviceProblem(service)];
-  const urls = await answering(published.length > 0 || problem !== undefined ? published : unpublishedUrls(service));
+  const { urls, failure } = await answering(
+    published.length > 0 || problem !== undefined ? published : unpublishedUrls(service),
+  );
   // Scripts expect one URL for a port, however many addresses it has.
   const ports = urls.map((url) => new URL(url).port);
   if (urls.length > 0) return { urls: urls.filter((_, i) => ports.indexOf(ports[i] ?? '') === i) };
   const silent = `service ${service.metadata.name} does not answer on this machine`;
   if (problem !== undefined) return { problem: `${silent}: ${problem}` };
-  if (published.length > 0) return { problem: `${silent}: does it have a TCP port and a ready pod?` };
+  if (published.length > 0) return { problem: `${silent}${failure}: does it have a TCP port and a ready pod?` };
   if (service.spec.type !== 'LoadBalancer')
     return { problem: `${silent}: give it \`type: LoadBalancer\`, or an Ingress` };
   return { problem: `${silent}: ${(await lastWarning(scope, service)) ?? 'it has no address'}`, isPending: true };
@@ -85,27 +96,32 @@ function unpublishedUrls({ spec: { type, clusterIP = '', ports = [] } }: Service
 
 async function ofIngress(scope: Scope, ingress: Ingress): Promise<Finding> {
   const published = ingressUrls(ingress);
-  const urls = await answering(published);
+  const { urls, failure } = await answering(published);
   if (urls.length > 0) return { urls: urls.map((url) => new URL(url).href) };
   const [first] = ingress.status?.loadBalancer?.ingress ?? [];
-  const where = first ? `does not answer at ${published[0]}` : 'has no address';
+  const where = first ? `does not answer at ${published[0]}${failure}` : 'has no address';
   const resolves = first?.ip && !first.ip.startsWith('127.') ? `does its host resolve to ${first.ip}, and ` : '';
-  const why = (await lastWarning(scope, ingress)) ?? `${resolves}does its controller run (\`flotilla addons list\`)?`;
+  const why = (await lastWarning(scope, ingress)) ?? resolves + controllerHint;
   return { problem: `ingress ${ingress.metadata.name} ${where}: ${why}`, isPending: !first };
 }
 
-async function answering(urls: readonly string[]): Promise<readonly string[]> {
+/** The URLs that accept a connection. `failure` is the first error as ` (REASON)`, or empty. */
+async function answering(urls: readonly string[]): Promise<{ urls: readonly string[]; failure: string }> {
   const tried = urls.map(async (url) => {
     const { protocol, hostname, port } = new URL(url);
     if (protocol === 'udp:') return [];
     // Browsers and curl resolve these names themselves; the system's resolver may not.
     const host = /(^|\.)localhost$/u.test(hostname) ? '127.0.0.1' : hostname.replace(/[[\]]/gu, '');
     const place = { host, port: Number(port) || (protocol === 'https:' ? 443 : 80) };
-    const socket = await dialTcp(place, { signal: timeoutSignal(dialTimeoutMs) }).catch(() => undefined);
-    socket?.destroy();
-    return socket ? [url] : [];
+    (await dialTcp(place, { signal: timeoutSignal(dialTimeoutMs) })).destroy();
+    return [url];
   });
-  return (await Promise.all(tried)).flat();
+  const results = await Promise.allSettled(tried);
+  const failed = results.find((result) => result.status === 'rejected');
+  return {
+    urls: results.flatMap((result) => (result.status === 'fulfilled' ? result.value : [])),
+    failure: failed ? ` (${codeOf(failed.reason) ?? messageOf(failed.reason)})` : '',
+  };
 }
 
 async function lastWarning(scope: Scope, { metadata }: KubeObject): Promise<string | undefined> {

@@ -65,8 +65,9 @@ export function serviceLine(service: Service): string | undefined {
   return line('Service', service, [...serviceUrls(service), ...(problem === undefined ? [] : [`(! ${problem})`])]);
 }
 
-export function ingressLine(ingress: Ingress): string | undefined {
-  return line('Ingress', ingress, ingressUrls(ingress));
+/** @param problem shown instead of the URLs */
+export function ingressLine(ingress: Ingress, problem?: string): string | undefined {
+  return line('Ingress', ingress, problem === undefined ? ingressUrls(ingress) : [`(! ${problem})`]);
 }
 
 function line(kind: string, object: KubeObject, words: readonly string[]): string | undefined {
