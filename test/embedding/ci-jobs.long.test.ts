@@ -67,5 +67,5 @@ await t.test('the job for GitLab', { skip: fullSizeOnly.skip || missingTools('un
   // A runner without privileges has no sandbox for pods. Here the trial pod finds no temporary directory.
   const commands = ['export TMPDIR=/dev/null', ...before_script, ...script];
   const printed = await runJob('gitlab', { commands, cleanUp: after_script });
-  t.match(printed, /pods are plain processes[^]*services\/web created[^]*cluster single is down/);
+  t.match(printed, /pods are plain processes[^]*service\/web created[^]*cluster single is down/);
 });

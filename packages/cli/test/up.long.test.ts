@@ -200,14 +200,14 @@ void t.test(
     t.equal(up.code, 0, up.stderr);
     t.match(
       up.stdout,
-      /brain-1 is ready on 127\.0\.0\.1:\d+[^]*ready: elected, serving[^]*pods\/hello created[^]*export KUBECONFIG=\$PWD\/\.flotilla\/test\/kubeconfig/,
+      /brain-1 is ready on 127\.0\.0\.1:\d+[^]*ready: elected, serving[^]*pod\/hello created[^]*export KUBECONFIG=\$PWD\/\.flotilla\/test\/kubeconfig/,
     );
     t.equal(statSync(join(place.directory, '.flotilla/test/kubeconfig')).mode & 0o777, 0o600);
 
-    const second = await place.run('up', '--config', 'test.yaml');
+    const second = await place.run('up', '--config', 'test.yaml', '--nodes', '3');
     t.match(second, {
       code: 1,
-      stderr: /cluster test is up already \(process \d+\): `\S+flotilla\.js down --cluster test` stops it/,
+      stderr: /cluster test is up already \(process \d+\): `\S+flotilla\.js down --cluster test` stops it.* node add /,
     });
 
     t.match((await place.run('get', 'nodes')).stdout, /^NAME +STATUS[^]*node-1 +Ready/);
@@ -219,7 +219,7 @@ void t.test(
       /the server has no resource "nonsense"; it has .*\bconfigmaps\b.* endpointslices, events, flowschemas,/,
     );
     t.match((await place.run('get', 'pods', 'nobody')).stderr, /pods "nobody" not found/);
-    t.equal((await place.run('apply', '-f', 'pod.yaml')).stdout, 'pods/hello unchanged\n');
+    t.equal((await place.run('apply', '-f', 'pod.yaml')).stdout, 'pod/hello unchanged\n');
     const hello = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'hello' } };
     t.has(JSON.parse((await place.run('get', 'pod', 'hello', '-o', 'json')).stdout), hello);
     const { stdout: listed } = await place.run('get', 'pods,nodes', '-o', 'yaml');
@@ -232,7 +232,7 @@ void t.test(
     t.equal((await place.run('why', 'nobody')).stderr, 'flotilla: pods "nobody" not found\n', 'a refusal is no bug');
     mkdirSync(join(place.directory, 'deploy'));
     place.write('deploy/greedy.yaml', refusedPod);
-    t.equal((await place.run('apply', '-f', 'deploy')).stdout, 'pods/greedy created\n');
+    t.equal((await place.run('apply', '-f', 'deploy')).stdout, 'pod/greedy created\n');
     await until('why names the refused field', async () =>
       /not ready: .*FieldsRefused: .*limits\.cpu/.test((await place.run('why', 'pods/greedy')).stdout),
     );
@@ -242,8 +242,8 @@ void t.test(
       status.stdout,
       /^cluster test \(test\.yaml\) is up: https[^]*leader[^]*kube-scheduler +scheduler-1[^]*node-1 +Ready/,
     );
-    t.equal((await place.run('delete', '-f', 'pod.yaml')).stdout, 'pods/hello deleted\n');
-    t.equal((await place.run('delete', 'pod', 'never')).stdout, 'pods/never not found\n');
+    t.equal((await place.run('delete', '-f', 'pod.yaml')).stdout, 'pod "hello" deleted\n');
+    t.has(await place.run('delete', 'pod', 'never', '--ignore-not-found'), { code: 0, stdout: '' });
 
     await place.run('apply', '-f', 'pod.yaml');
     t.equal((await place.run('down')).stdout, 'cluster test is down\n');
@@ -380,7 +380,7 @@ void t.test('the commands that up suggests work as printed, with --detach and --
   t.match(type(/export KUBECONFIG.*/, '; cat "$KUBECONFIG"'), /flotilla-admin/);
   t.match(type(/(?<= )\. .* &&/, ' echo $ETCDCTL_ENDPOINTS'), /^https:/);
   t.match(type(/\S+flotilla\.js get.*/), /node-1/);
-  t.equal(type(/\S+flotilla\.js example.*/), 'deployments.apps/web created\nservices/web created\n');
+  t.equal(type(/\S+flotilla\.js example.*/), 'deployment.apps/web created\nservice/web created\n');
   const second = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
   t.match(type(/[^`]+flotilla\.js status[^`]*/, '', second.stderr), /^cluster test .* is up/);
   t.equal(type(/\S+flotilla\.js down.*/), 'cluster test is down\n');

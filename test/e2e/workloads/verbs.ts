@@ -38,13 +38,17 @@ export async function testVerbs(t: Test, cluster: Cluster): Promise<void> {
   t.equal((await cluster.shell(stderr.split('use kubectl for that: ')[1] ?? '')).stdout, 'a', 'the hint works');
 
   t.match(await flotilla('delete cm/'), { code: 1, stderr: 'not a valid name' });
-  t.equal((await flotilla('delete svc,cm -l app=web')).stdout, 'services/web deleted\n');
+  t.equal((await flotilla('delete svc,cm -l app=web')).stdout, 'service "web" deleted\n');
   await cluster.shell(
     `kubectl config view --flatten >verbs.conf && kubectl --kubeconfig verbs.conf config set-context --current --namespace ${cluster.namespace}`,
   );
-  t.equal(
-    (await cluster.flotilla('delete', 'cm/a', 'rs.apps/web', '--kubeconfig', 'verbs.conf')).stdout,
-    'configmaps/a deleted\nreplicasets.apps/web deleted\n',
-    "the context's namespace is the default",
+  t.has(
+    await cluster.flotilla('delete', 'cm/a', 'cm/missing', 'rs.apps/web', '--kubeconfig', 'verbs.conf'),
+    {
+      code: 1,
+      stdout: 'configmap "a" deleted\nreplicaset.apps "web" deleted\n',
+      stderr: 'flotilla: configmaps "missing" not found\n',
+    },
+    "the context's namespace is the default, and a missing object does not stop the rest",
   );
 }

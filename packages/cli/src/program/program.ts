@@ -210,6 +210,7 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
     .option('-f, --filename <file>', fileHelp, gatherFiles)
     .option('-l, --selector <labels>', 'label selector, such as app=web')
     .option('--all', 'delete all objects of the given types in the namespace')
+    .option('--ignore-not-found', 'treat a missing object as deleted')
     .action(async (args: string[], flags: KubeFlags & { filename?: string[]; selector?: string; all?: boolean }) => {
       const manifests = await loadManifests(flags.filename);
       const { deleteObjects } = await import('../verbs/delete.ts');

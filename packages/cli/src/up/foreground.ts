@@ -31,6 +31,8 @@ import { serviceSpec } from './service.ts';
 
 export interface UpCommandOptions extends StartRequest {
   readonly stateDir: string;
+  /** `--nodes`, if it was given. */
+  readonly nodes?: number | undefined;
   /** A manifest to apply once the cluster is ready. */
   readonly apply?: string | undefined;
   readonly screen: Screen;
@@ -113,7 +115,8 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
     if (!(error instanceof AlreadyUpError)) throw error;
     const flags = `${stateFlag(stateDir)} --cluster ${config.name}`;
     const hint = `\`${ownCommand} down${flags}\` stops it, \`${ownCommand} status${flags}\` shows it`;
-    throw new OperatingError(error.code, `${error.message}: ${hint}`, { cause: error });
+    const grow = options.nodes === undefined ? '' : `, \`${ownCommand} node add${flags}\` adds a node`;
+    throw new OperatingError(error.code, `${error.message}: ${hint}${grow}`, { cause: error });
   } finally {
     screen.close();
     await following.close();

@@ -9,7 +9,7 @@ import {
   textOf,
 } from '@flotilla/sdk';
 import type { Manifest } from '@flotilla/sdk/manifests';
-import { label, metadataOf } from './targets.ts';
+import { metadataOf, qualifiedKind } from './targets.ts';
 
 /** Creates each object, or changes it to what the manifest says. Calls `tell` after each. */
 export async function applyManifests(
@@ -22,7 +22,7 @@ export async function applyManifests(
     const resource = findKind(resources, manifest.apiVersion, manifest.kind);
     const namespace = manifest.namespace ?? options.namespace;
     const verb = await applyOne(connection, resource, { ...manifest, namespace }, options);
-    if (verb !== undefined) options.tell(`${label(resource, manifest.name)} ${verb}`);
+    if (verb !== undefined) options.tell(`${qualifiedKind(resource)}/${manifest.name} ${verb}`);
   }
 }
 

@@ -1,4 +1,5 @@
 /** `flotilla delete`. */
+import { OperatingError, messageOf } from '@flotilla/base';
 import {
   type Fields,
   type KubeConnection,
@@ -9,15 +10,16 @@ import {
   textOf,
 } from '@flotilla/sdk';
 import type { Manifest } from '@flotilla/sdk/manifests';
-import { type Scope, type Target, invalid, label, metadataOf, pathOf, targetsOf } from './targets.ts';
+import { type Scope, type Target, invalid, metadataOf, pathOf, qualifiedKind, targetsOf } from './targets.ts';
 
 export interface DeleteOptions extends Scope {
   readonly manifests: readonly Manifest[];
   readonly all?: boolean | undefined;
+  readonly ignoreNotFound?: boolean;
   readonly tell: (line: string) => void;
 }
 
-/** A missing object is reported, but is not an error. */
+/** Deletes all that it can. @throws OperatingError that names the rest */
 export async function deleteObjects(
   connection: KubeConnection,
   args: readonly string[],
@@ -40,12 +42,21 @@ export async function deleteObjects(
     : targetsOf(resources, args, { namespace, selector });
   const objects = (await Promise.all(targets.map((target) => objectsOf(connection, target)))).flat();
   if (objects.length === 0) tell('No resources found');
+  // An object that was only listed may have gone with its owner since.
+  const { ignoreNotFound = !hasNames && !hasFile } = options;
+  const failures: string[] = [];
   for (const object of objects) {
     const body = { type: 'application/json', value: { propagationPolicy: 'Background' } };
     const answer = await connection.send({ method: 'DELETE', path: pathOf(object), body });
-    if (answer.status !== 404) successful(answer);
-    tell(`${label(object.resource, object.name)} ${answer.status === 404 ? 'not found' : 'deleted'}`);
+    if (answer.status === 404 && ignoreNotFound) continue;
+    try {
+      successful(answer);
+      tell(`${qualifiedKind(object.resource)} "${object.name}" deleted`);
+    } catch (error) {
+      failures.push(messageOf(error));
+    }
   }
+  if (failures.length > 0) throw new OperatingError('DELETE_FAILED', failures.join('\n'));
 }
 
 async function objectsOf(connection: KubeConnection, target: Target) {

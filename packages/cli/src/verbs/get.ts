@@ -1,17 +1,9 @@
 /** `flotilla get`. It prints what kubectl prints. */
 import { OperatingError, messageOf } from '@flotilla/base';
-import {
-  type ApiResource,
-  type Fields,
-  type KubeConnection,
-  discoverResources,
-  listOf,
-  successful,
-  textOf,
-} from '@flotilla/sdk';
+import { type Fields, type KubeConnection, discoverResources, listOf, successful, textOf } from '@flotilla/sdk';
 import { stringify } from 'yaml';
 import { textTable } from '../terminal/text-table.ts';
-import { type Scope, type Target, metadataOf, pathOf, targetsOf } from './targets.ts';
+import { type Scope, type Target, metadataOf, pathOf, qualifiedKind, targetsOf } from './targets.ts';
 
 const tableAccept = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
 
@@ -53,7 +45,9 @@ export async function getObjects(
 /** One named object is printed as it is, and anything else as a List. */
 function objectsText(found: readonly Found[], targets: readonly Target[], { output }: GetOptions): string {
   if (output === 'name')
-    return found.flatMap((one) => objectsOf(one).map((object) => kindPrefix(one.resource) + nameOf(object))).join('\n');
+    return found
+      .flatMap((one) => objectsOf(one).map((object) => `${qualifiedKind(one.resource)}/${nameOf(object)}`))
+      .join('\n');
   const items = found.flatMap(objectsOf);
   const isSingle = targets.length === 1 && targets[0]?.name !== undefined;
   const value = isSingle ? items[0] : { apiVersion: 'v1', kind: 'List', items };
@@ -76,7 +70,7 @@ function tablesText(found: readonly Found[], targets: readonly Target[], { outpu
   const texts = resources.flatMap((resource) => {
     const tables = found.filter((one) => one.resource === resource).map(tableOf);
     const columns = listOf(tables[0]?.['columnDefinitions']).flatMap(({ name, priority = 0, format }, i) => {
-      const prefix = resources.length > 1 && format === 'name' ? kindPrefix(resource) : '';
+      const prefix = resources.length > 1 && format === 'name' ? `${qualifiedKind(resource)}/` : '';
       const cell = (row: Fields): string => prefix + cellText(row, i);
       return output === 'wide' || priority === 0 ? { heading: textOf(name).toUpperCase(), cell } : [];
     });
@@ -102,8 +96,4 @@ function cellText({ cells }: Fields, i: number): string {
 
 function nameOf(object: Fields): string {
   return textOf(metadataOf(object)['name']);
-}
-
-function kindPrefix({ kind, group }: ApiResource): string {
-  return `${kind.toLowerCase()}${group && `.${group}`}/`;
 }

@@ -49,9 +49,9 @@ export function pathOf(target: Target): string {
   return resourcePath(target.resource, target) + restQuery({ labelSelector: target.selector });
 }
 
-/** For messages: `deployments.apps/web`. */
-export function label({ plural, group }: ApiResource, name: string): string {
-  return `${plural}${group && `.${group}`}/${name}`;
+/** As kubectl prints it: `service`, `deployment.apps`. */
+export function qualifiedKind({ kind, group }: ApiResource): string {
+  return `${kind.toLowerCase()}${group && `.${group}`}`;
 }
 
 export function metadataOf(object: unknown): Fields {
