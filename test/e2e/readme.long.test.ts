@@ -1,9 +1,12 @@
-/** The README's commands for a laptop, as they are written. `test/embedding` runs its programs, and `machines/` its `init` and `join`. */
+/** The README's commands, as they are written. `test/embedding` runs its programs. */
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
+import { sourceFile } from '../hosts/commands.ts';
+import { hostsMissing, openHosts } from '../hosts/hosts.ts';
 import { flotillaCommand, runCommand } from './support/cluster.ts';
 import { give, unprivilegedUser } from './support/unprivileged.ts';
 import { missingTools } from './support/tools.ts';
@@ -48,4 +51,31 @@ t.test('an ordinary user follows the README', { skip: missingTools('curl') }, as
     printed += stdout;
   }
   t.match(printed, /hello from web-.*node-2.*is down.*is destroyed/s);
+});
+
+const skip = fullSizeOnly.skip || hostsMissing() || missingTools('make', 'curl', 'systemd-analyze');
+
+t.test('`make up` starts three nodes and a web server', { skip }, async (t) => {
+  const host = await (await openHosts(t)).add('laptop');
+  // The links keep the state out of this clone, which other tests use: it must not be rebuilt.
+  const script = 'mkdir /var/lib/clone; cd /var/lib/clone; ln -s "$0"/* .; HOME=$PWD exec make --assume-old=build up';
+  const [, url = ''] = await host.start(['sh', '-ec', script, root]).printed(/^Service web: (\S+)/m);
+  t.match(await host.sh('curl -sSf --retry 60 --retry-delay 1 --retry-all-errors "$1"', url), /^hello from web-/);
+  t.match(await host.sh('cd /var/lib/clone; flotilla get nodes; flotilla down'), /node-3 +Ready/);
+});
+
+t.test('root follows the README on machines with systemd', { skip }, async (t) => {
+  const hosts = await openHosts(t);
+  const boot = async (name: string) => {
+    const host = await hosts.add(name);
+    const [, pid = ''] = await host.start(['sh', sourceFile('systemd.sh')]).printed(/^systemd is process (\d+)$/m);
+    return (script: string) => host.sh('nsenter --target "$1" --all sh -ec "$2"', pid, script);
+  };
+  const [a, b] = await Promise.all([boot('a'), boot('b')]);
+  let printed = '';
+  for (const line of commandsUnder('On three machines')) {
+    const [name, command = ''] = line.split('$ sudo ');
+    printed = await (name === 'a' ? a : b)(command.replace(/#.*/, '').replace('STRING', printed));
+  }
+  t.match(await b('flotilla get nodes'), /\na +Ready.*\nb +Ready/);
 });

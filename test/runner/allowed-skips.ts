@@ -37,6 +37,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'daily-clusters.long.test.ts',
       'dashboard.long.test.ts',
       'dev-loop.long.test.ts',
+      'e2e/readme.long.test.ts',
       'failover/fences.test.ts',
       'flotilla-brain.test.ts',
       'hostile-pods.long.test.ts',
