@@ -16,6 +16,6 @@ export function contextNameOf(state: Pick<StateDirectory, 'root'>): string {
 
 /** The names of a context's entries in a kubeconfig. All must be unique, because kubectl merges files by them. */
 export function kubeconfigNames(contextName: string) {
-  // Tilt takes a cluster for production unless its name has one of a few prefixes. Only this one has no other effect.
+  // Tilt takes a cluster for production unless its name has one of a few prefixes: docs/decisions/a-cluster-name-for-tilt.md.
   return { contextName, clusterName: `krucible-${contextName}`, user: `flotilla-admin@${contextName}` };
 }
