@@ -50,6 +50,7 @@ export const deploymentController: ControllerDefinition = {
       const rollout = rolloutOf(deployment, owned);
       const step = { context, written, rollout, signal };
       if (deployment.metadata.deletionTimestamp === undefined) await advance(step);
+      else if (rollout.newest) await ensureNewest(step);
       const reported = { ...rollout.deployment, status: statusOf(rollout, clock.wallMs()) };
       const current = await statuses.write({ stored: deployment, reported }, signal);
       const leftMs = deadlineInMs(current, clock.wallMs());
