@@ -74,7 +74,7 @@ function engineKey(): string | undefined {
 function privateDirectory(): string | undefined {
   const uid = process.getuid?.();
   if (uid === undefined || process.env['NODE_DISABLE_COMPILE_CACHE'] || !existsSync(tmpdir())) return undefined;
-  const path = join(tmpdir(), `flotilla-code-${uid}`);
+  const path = join(tmpdir(), `flotilla-code-${outerUid(uid)}`);
   try {
     mkdirSync(path, { mode: 0o700, recursive: true });
     const found = lstatSync(path);
@@ -82,6 +82,13 @@ function privateDirectory(): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** In a user namespace every user is 0, and would take the name of root's directory. */
+function outerUid(uid: number): number {
+  const map = '/proc/self/uid_map';
+  const [, outer] = (uid === 0 && existsSync(map) && /^ *0 +(\d+)/m.exec(readFileSync(map, 'utf8'))) || [];
+  return Number(outer ?? uid);
 }
 
 const sumBytes = 4;

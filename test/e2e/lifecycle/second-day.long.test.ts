@@ -1,10 +1,11 @@
 /** The default cluster of an ordinary user comes back: after a webhook was left over, and after its project was moved or copied. */
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
@@ -148,6 +149,22 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     await flotilla('delete validatingwebhookconfiguration left-over');
     await until('the Node has moved', async () => (await flotilla('get nodes -o yaml')).includes('172.22.0.0/24'));
     t.match(await flotilla('get pods'), 'db');
+  });
+
+  await t.test("a test's cluster removes the files of subordinate ids too", async (t) => {
+    const temporary = join(home, 'tmp');
+    mkdirSync(temporary);
+    give(temporary, user);
+    writeFileSync(join(home, 'db.yaml'), database);
+    const program = `
+      import { startCluster } from '${new URL('../dist/bundle/cluster.cjs', pathToFileURL(flotillaCommand)).href}';
+      const cluster = await startCluster({ pods: 'real' });
+      await cluster.apply('db.yaml');
+      while (!/db: 1/.test(await cluster.report())) await new Promise((resolve) => setTimeout(resolve, 200));
+      await cluster.close();`;
+    const options = { ...user, cwd: home, env: { ...env, TMPDIR: temporary } };
+    t.match(await runCommand(process.execPath, ['--input-type=module', '-e', program], options), { code: 0 });
+    t.same(readdirSync(temporary), [`flotilla-code-${statSync(temporary).uid}`]);
   });
 
   await t.test('destroy asks first, and removes only a cluster', async (t) => {

@@ -4,12 +4,13 @@
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { OperatingError, codeOf, messageOf, systemClock, systemRandomness } from '@flotilla/base';
-import { parseClusterConfig, withLocalCluster } from '@flotilla/cluster';
+import { parseClusterConfig, stateDirectory, withLocalCluster } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
+import { destroyState } from '@flotilla/cluster/maintenance';
 import { untilAccountExists } from './default-account.ts';
 import type { ProcessMessage, RealClusterOptions } from './process-host.ts';
 
@@ -49,6 +50,9 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
       await once(signal, 'abort');
     });
   } finally {
+    // Volumes may have files of subordinate ids, which only `destroyState` can remove.
+    for (const entry of await readdir(stateBase, { withFileTypes: true }))
+      if (entry.isDirectory()) await destroyState(stateDirectory(entry.name, stateBase), systemClock);
     await rm(stateBase, { recursive: true, force: true, maxRetries: 3 });
   }
 }
