@@ -4,6 +4,7 @@ import { type ApiClient, type EventRecorder, isConflict, isNotFound } from '@flo
 import { ingressUrls } from '@flotilla/api/urls';
 import type { Clock } from '@flotilla/base';
 import { classOf, ownIngresses, unservedMessage } from './routes/classes.ts';
+import { conflictsOf } from './routes/table.ts';
 
 export type EntryPoints = NonNullable<NonNullable<NonNullable<Ingress['status']>['loadBalancer']>['ingress']>;
 
@@ -64,8 +65,12 @@ export function createReporter({ client, events, clock }: ReporterOptions): (now
     );
     published = new Set([...own, ...released].map(({ metadata }) => metadata.uid));
     for (const ingress of released) await publish(ingress, []);
+    const conflicts = conflictsOf([...own]);
     for (const ingress of own) {
-      await publish(ingress, entryPoints);
+      const conflict = conflicts.get(ingress);
+      // With an address, its URL would lead to the other Ingress's pods.
+      await publish(ingress, conflict?.isTotal ? [] : entryPoints);
+      for (const message of conflict?.messages ?? []) warn(ingress, { reason: 'RouteConflict', message });
       for (const message of problems) warn(ingress, { reason: 'ListenFailed', message });
       const ignored = Object.keys(ingress.metadata.annotations ?? {}).filter((key) =>
         key.includes('.ingress.kubernetes.io/'),
@@ -79,6 +84,6 @@ export function createReporter({ client, events, clock }: ReporterOptions): (now
       if (isYoung && classOf(ingress, classes)) continue;
       warn(ingress, { reason: 'IngressClassNotServed', message: unservedMessage(ingress, classes) });
     }
-    return unserved.length + problems.length > 0;
+    return unserved.length + problems.length + conflicts.size > 0;
   };
 }

@@ -194,3 +194,41 @@ t.test(
     t.same(await shown(), []);
   },
 );
+
+t.test('an Ingress whose routes an older one serves has no address until that one is gone', async (t) => {
+  const client = createMemoryServer().client();
+  const apiVersion = 'networking.k8s.io/v1';
+  const spec = { controller: controllerName };
+  await client.resource(ingressClasses).create({ apiVersion, kind: 'IngressClass', metadata: { name: 'ours' }, spec });
+  const create = async (namespace: string, ...prefixes: readonly string[]) => {
+    const backend = { service: { name: 'web', port: { number: 80 } } };
+    const paths = prefixes.map((path) => ({ path, pathType: 'Prefix' as const, backend }));
+    const spec = { ingressClassName: 'ours', rules: [{ host: 'shop.localhost', http: { paths } }] };
+    await client
+      .resource(ingresses)
+      .create({ apiVersion, kind: 'Ingress', metadata: { name: 'web', namespace }, spec });
+  };
+  const until = async (isTrue: () => Promise<boolean>): Promise<void> => {
+    while (!(await isTrue())) await sleep(systemClock, 5);
+  };
+  const hasAddress = async (namespace: string): Promise<boolean> =>
+    ((await client.resource(ingresses).get({ name: 'web', namespace })).status?.loadBalancer?.ingress ?? []).length > 0;
+  const conflicts = async () =>
+    (await client.resource(events).list()).items.filter(({ reason }) => reason === 'RouteConflict');
+
+  await create('production', '/api');
+  // Creation times have whole seconds.
+  await sleep(systemClock, 1000);
+  await create('staging', '/api/');
+  await create('partial', '/api', '/docs');
+  const ingress = await startIngress({ client, address: '127.0.0.1', httpPort: 0, httpsPort: 0, logger: silentLogger });
+  t.teardown(() => ingress.close());
+  await until(async () => (await conflicts()).length === 2);
+  for (const { message } of await conflicts())
+    t.equal(message, 'The older Ingress production/web serves the prefix /api of shop.localhost');
+  t.same(await Promise.all(['production', 'partial', 'staging'].map(hasAddress)), [true, true, false]);
+
+  for (const namespace of ['production', 'partial'])
+    await client.resource(ingresses).delete({ name: 'web', namespace });
+  await until(() => hasAddress('staging'));
+});

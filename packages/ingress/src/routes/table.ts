@@ -7,7 +7,7 @@
  *     blog.example.com/            the second; but not example.com, nor a.b.example.com
  *     blog.example.com.localhost/  the second: this alias needs no DNS record
  */
-import type { HTTPIngressPath, Ingress, IngressBackend } from '@flotilla/api';
+import { type HTTPIngressPath, type Ingress, type IngressBackend, deepEqual } from '@flotilla/api';
 import { unescaped } from './request-target.ts';
 
 export interface Backend {
@@ -70,6 +70,44 @@ export function routeTable(ingresses: readonly Ingress[]): RouteTable {
       return route ?? found?.fallback ?? fallback ?? (found ? undefined : lastResort);
     },
   };
+}
+
+export interface Conflict {
+  /** A sentence for each route that an older Ingress sends to another backend. */
+  readonly messages: readonly string[];
+  /** True if the Ingress has no other route, so that its backends get no request. */
+  readonly isTotal: boolean;
+}
+
+/** The Ingresses that lose a route in `routeTable`. */
+export function conflictsOf(ingresses: readonly Ingress[]): ReadonlyMap<Ingress, Conflict> {
+  const winners = new Map<string, Backend & { readonly ingress: Ingress }>();
+  const conflicts = new Map<Ingress, Conflict>();
+  for (const ingress of [...ingresses].sort(byAge)) {
+    const claims = claimsOf(ingress);
+    const messages = claims.flatMap(([route, { namespace, backend }]) => {
+      const winner = winners.get(route) ?? { namespace, backend, ingress };
+      winners.set(route, winner);
+      const isSame =
+        winner.ingress === ingress || (winner.namespace === namespace && deepEqual(winner.backend, backend));
+      return isSame ? [] : `The older Ingress ${winner.namespace}/${winner.ingress.metadata.name} serves ${route}`;
+    });
+    if (messages.length > 0) conflicts.set(ingress, { messages, isTotal: messages.length === claims.length });
+  }
+  return conflicts;
+}
+
+/** Each route of an Ingress, under a name that is equal for routes that match the same requests. */
+function claimsOf({ metadata: { namespace = '' }, spec }: Ingress): readonly (readonly [string, Backend])[] {
+  const { rules = [], defaultBackend: backend } = spec;
+  if (rules.length === 0 && backend) return [['the default backend', { namespace, backend }]];
+  return rules.flatMap(({ host = '', http }) =>
+    (http?.paths ?? []).map((path) => {
+      const route = routeOf(path, namespace);
+      const matched = route.exact === undefined ? `prefix /${route.parts.join('/')}` : `path ${route.exact}`;
+      return [`the ${matched} of ${host || 'any host'}`, route] as const;
+    }),
+  );
 }
 
 function routeOf({ path: written = '/', pathType, backend }: HTTPIngressPath, namespace: string): Route {
