@@ -229,6 +229,8 @@ const throughClient = {
 const publicFiles = Object.entries(publicEntries).map(([name, path]) => ({
   ...script,
   entryPoints: { [name]: `${path}.js` },
+  // Node prints the line that has thrown an uncaught error.
+  lineLimit: 120,
   plugins: name === 'cluster' ? [throughClient, ...plugins] : plugins,
 }));
 /** Scripts that are run with kept code: one function each, as `code-cache.ts` calls it. */

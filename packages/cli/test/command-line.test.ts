@@ -33,6 +33,13 @@ void t.test("what only kubectl can do is answered with kubectl's command", (t) =
   t.end();
 });
 
+void t.test("minikube's commands lead to ours, and a laptop's user is not sent to sudo", (t) => {
+  t.match(bash('flotilla stop'), 'use `flotilla down`');
+  t.match(bash('flotilla why deploy/web'), 'deploy/web is not a pod');
+  t.match(bash('flotilla snapshot save --state-dir /nowhere'), 'in no cluster of `init` or `join`');
+  t.end();
+});
+
 void t.test('`destroy` finds no cluster beyond its project', (t) => {
   const script = `home=$(mktemp -d); cd "$home"
     mkdir -p .flotilla/mine/{pki/store,logs} plain/src clone/{.git,src} destroyed/{.flotilla,src}

@@ -42,6 +42,8 @@ export async function runBuild(directory: string, flags: BuildFlags, context: Im
   };
   const image = await buildImage(flags, request, context);
   const server = serverOf(flags, context);
+  if (!server && tags.length > 0 && image.names.every((name) => name.endsWith(':latest')))
+    context.report('a pod asks a registry for the tag latest: use another tag, or imagePullPolicy: IfNotPresent');
   // The nodes of a cluster use the default store, so an image in another one concerns none.
   const kubeconfigs = server
     ? [server.state.kubeconfig]

@@ -13,6 +13,16 @@ const debounceMs = 500;
 /** When one of these is cut short, that must not look like a success. */
 const mustFinish = ['image', 'volume', 'compose', 'clusters'];
 
+/** Commands of minikube, kind and k3d → ours. By spelling alone, `stop` would lead to `top`. */
+const counterparts = new Map([
+  ['start', '`flotilla up --detach`'],
+  ['stop', '`flotilla down`'],
+  ['service', '`flotilla url NAME`'],
+  ['tunnel', '`flotilla url NAME`: load balancers answer without a tunnel'],
+  ['profile', '`flotilla list`'],
+  ['load', '`flotilla image load`'],
+]);
+
 /** @returns the exit code */
 export async function runProgram(argv: readonly string[]): Promise<number> {
   const stopping = new AbortController();
@@ -39,6 +49,8 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
   try {
     if (kubectlOnlyVerbs.includes(args[0] ?? ''))
       throw new OperatingError('INVALID_OPTIONS', kubectlHint(args, process.env));
+    const counterpart = counterparts.get(args[0] ?? '');
+    if (counterpart) throw new OperatingError('INVALID_OPTIONS', `there is no command ${args[0]}; use ${counterpart}`);
     await program.parseAsync(withKubectlSyntax(args), { from: 'user' });
     return 0;
   } catch (error) {

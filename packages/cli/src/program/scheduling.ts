@@ -1,4 +1,5 @@
 /** The flags of `flotilla why` and `flotilla simulate`. */
+import { OperatingError } from '@flotilla/base';
 import { schedulerConfigFileOf } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
 import { chooseKubeconfig, schedulerConfigOf } from '../commands/choose-cluster.ts';
@@ -29,6 +30,8 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
     .action(async (named: string, flags: KubeFlags & { schedulerConfig?: string }) => {
       // `apply` and kubectl print a pod with its kind in front.
       const pod = named.replace(/^(?:pods?|po)\//u, '');
+      if (pod.includes('/'))
+        throw new OperatingError('INVALID_OPTIONS', `${named} is not a pod: \`flotilla get pods\` lists them`);
       const { whyPod } = await import('../commands/scheduling.ts');
       const kubeconfig = chooseKubeconfig({ ...flags, env });
       const configFile = flags.schedulerConfig ?? schedulerConfigOf(kubeconfig);

@@ -19,7 +19,8 @@ import { readDatastore } from './datastore.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
 
 function requireServer(state: StateDirectory): MachineRecord {
-  refuse(privilegeProblems());
+  // Without that directory, root would not help.
+  if (existsSync(state.root)) refuse(privilegeProblems());
   const record = requireRecord(state);
   if (record.role !== 'server')
     throw new OperatingError('NOT_A_SERVER', 'this machine is a worker: run this on a server');

@@ -21,7 +21,7 @@ export function requireRecord(state: StateDirectory): MachineRecord {
     refuseCopyOfHost(state);
     return record;
   }
-  const text = `this machine is in no cluster: ${state.root} has no machine.json. If it was set up with --state-dir, give that again`;
+  const text = `this machine is in no cluster of \`init\` or \`join\`: ${state.root} has no machine.json. If it was set up with --state-dir, give that again`;
   throw new OperatingError('NOT_A_MACHINE', text);
 }
 
