@@ -83,6 +83,8 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     process.kill(pid, 'SIGSTOP');
     await runCommand('unshare', ['--map-root-user', '--map-auto', 'cp', '-a', project, cwd], user);
     process.kill(pid, 'SIGCONT');
+    // Its members and its kubelet know the cluster under the old name.
+    renameSync(join(cwd, '.flotilla/single'), join(cwd, '.flotilla/My copy (2)'));
     t.teardown(() => run('down', { cwd }));
     t.match(await run('down', { cwd }), { code: 1, stderr: /no cluster is up/ });
     t.match(await run('up --detach', { cwd }), { code: 0, stderr: /^$/ });

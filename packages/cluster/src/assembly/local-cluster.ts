@@ -2,7 +2,7 @@
  * A cluster on this machine, as `flotilla up` runs it. It is ready when the members and the components have leaders,
  * every component serves, every node is Ready, and a first write was answered. It stays up as long as store and API server serve.
  */
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { OperatingError, createLogger, endAll, messageOf, unlessAborted } from '@flotilla/base';
 import { removeMemoryDirectoriesBelow } from '@flotilla/linux';
@@ -95,9 +95,11 @@ export async function withLocalCluster(
   const firstPeerPorts = readFirstPeerPorts(state);
   let runtime: RuntimeSpec = { type: config.runtime === 'process' ? 'process' : 'sandbox' };
   const contextName = contextNameOf(state);
+  const firstName = existsSync(state.firstName) ? readFileSync(state.firstName, 'utf8') : undefined;
   const currentSpec = (): ClusterSpec => ({
     ...localSpec(config, { stateDirectory: state.root, runtime, ranges, firstPeerPorts, nodeChanges, initialNodes }),
     contextName,
+    firstName,
     grpcEngine: options.grpcEngine,
   });
   const spec = currentSpec();
@@ -161,6 +163,8 @@ export async function withLocalCluster(
     const waiting = { clock, logs: state.log('*'), waitingFor: () => assembly.starting };
     await untilStarted(assembly.ready(['apiserver']), waiting);
     await untilStarted(assembly.ready(['brain', 'admin', 'api-load-balancer']), waiting);
+    // Only now: a directory of an older version may have been renamed, and must start again under its old name.
+    if (firstName === undefined) replaceFile(state.firstName, config.name, { flush: true });
     const admin = provided(assembly.shared.admin, "the administrator's client");
     const isPresent = ({ name }: { name: string }) => ![...nodeChanges.stopped, ...nodeChanges.removed].includes(name);
     const stopped = AbortSignal.any([signal, ended.signal]);

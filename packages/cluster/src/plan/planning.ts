@@ -7,6 +7,9 @@ import { type CertificateFiles, type CertificateSpec, certificateFiles } from '.
 import { type ClusterSpec, type Machine, type StoreTlsFiles, gatewayApiPort, loopback } from '../spec.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 
+/** Members and kubelets reject data that was written under another id. */
+export const clusterIdOf = ({ name, firstName = name }: ClusterSpec): string => `flotilla-${firstName}`;
+
 export interface ClusterInput {
   readonly spec: ClusterSpec;
   readonly state: StateDirectory;

@@ -18,6 +18,7 @@ import {
   type PlanInput,
   type Planned,
   certificate,
+  clusterIdOf,
   dualStack,
   hasOwnMember,
   kubeconfigOf,
@@ -59,7 +60,7 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
     ...(moved.length > 0 && { 'peer-url-overrides': moved.join(',') }),
     'initial-cluster': spec.store.joins ?? peers.join(','),
     'initial-cluster-state': spec.store.joins === undefined ? 'new' : 'existing',
-    'initial-cluster-token': `flotilla-${spec.name}`,
+    'initial-cluster-token': clusterIdOf(spec),
     'heartbeat-interval': spec.store.heartbeatIntervalMs,
     'election-timeout': spec.store.electionTimeoutMs,
     // The API servers have caches of their own. And between two compactions, a burst of 150,000 pods writes more than etcd's default quota.

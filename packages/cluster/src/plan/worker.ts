@@ -12,6 +12,7 @@ import {
   type Planned,
   apiClient,
   certificate,
+  clusterIdOf,
   dualStack,
   kubeconfigOf,
   monitoringOptions,
@@ -46,7 +47,7 @@ export function planKubelet(input: PlanInput): readonly Planned<KubeletOptions>[
     kubeconfig: kubeconfigOf(input, nodeIdentity(name)),
     'hostname-override': name,
     'root-dir': state.node(name),
-    'cluster-id': `flotilla-${spec.name}`,
+    'cluster-id': clusterIdOf(spec),
     'stop-pods-on-exit': !keepPods,
     // A kubelet with a process of its own is restarted after a kill, and stops its pods when the supervisor is gone.
     'end-pods-when-killed': spec.supervision.processes === 'one' && !keepPods,

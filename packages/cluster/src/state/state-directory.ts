@@ -14,6 +14,7 @@
  *   drawn.json           ports that were drawn for `ports: auto`
  *   ranges.json          the address ranges of the last start
  *   first-ports.json     the peer ports with which the members began
+ *   first-name           the name with which the cluster began
  *   origin               tells this directory from a copy of it
  *   egress.json          the API servers' EgressSelectorConfiguration, with the sandbox runtime
  *   egress.sock          the socket that they use for this
@@ -46,6 +47,7 @@ export interface StateDirectory {
   readonly drawn: string;
   readonly ranges: string;
   readonly firstPeerPorts: string;
+  readonly firstName: string;
   readonly origin: string;
   readonly egress: string;
   readonly egressSocket: string;
@@ -100,6 +102,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     drawn: join(root, 'drawn.json'),
     ranges: join(root, 'ranges.json'),
     firstPeerPorts: join(root, 'first-ports.json'),
+    firstName: join(root, 'first-name'),
     origin: join(root, 'origin'),
     egress: join(root, 'egress.json'),
     egressSocket: join(root, 'egress.sock'),
