@@ -74,9 +74,10 @@ export function newUserNamespaceArgs(): readonly string[] {
  * Only a trial shows whether the range, the uidmap programs and a recent `unshare` (util-linux 2.38) are all present.
  */
 export function hasSubordinateIds(): boolean {
-  const args = ['--user', '--map-root-user', '--map-auto', 'true'];
-  mapsSubordinateIds ??=
-    process.platform === 'linux' && runProgramSync(['unshare', ...args], { env: toolEnvironment() }).code === 0;
+  const works = (...flags: readonly string[]): boolean =>
+    runProgramSync(['unshare', '--user', '--map-root-user', ...flags, 'true'], { env: toolEnvironment() }).code === 0;
+  // Where the kernel refuses the namespace, the helper of `--map-auto` in util-linux 2.38 waits for ever.
+  mapsSubordinateIds ??= process.platform === 'linux' && works() && works('--map-auto');
   return mapsSubordinateIds;
 }
 

@@ -43,6 +43,13 @@ t.test('on stock Ubuntu it lists all steps at once', { skip: hostsMissing() }, a
   );
 });
 
+t.test('where the kernel refuses user namespaces, it says so and ends', whereAllowed, async (t) => {
+  // This limit belongs to the new user namespace.
+  const refusing = 'echo 0 >/proc/sys/user/max_user_namespaces; exec setpriv --inh-caps=-all --ambient-caps=-all "$@"';
+  const args = ['--map-current-user', '--keep-caps', 'sh', '-ec', refusing, 'sh', process.execPath, ...doctor];
+  t.match(await runCommand('unshare', args, { ...user, env }), { code: 1, stdout: /^! +user namespaces/m });
+});
+
 t.test('on macOS it shows the way to a VM', async (t) => {
   const asMac = '--import=data:text/javascript,Object.defineProperty(process,"platform",{value:"darwin"})';
   t.match(await runCommand(process.execPath, [asMac, ...doctor], { ...user, env }), {
