@@ -1,10 +1,15 @@
 /** The objects that every cluster has. Each server creates them at startup, possibly concurrently with others. */
 import { type Kind, type KubeObject, isReason, namespaces, priorityClasses } from '@flotilla/api';
+import { messageOf, sleep } from '@flotilla/base';
+import { changesBelow } from '../cache/store-watch.ts';
 import { creationOf } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
+import type { Keeping } from '../registry/system-config-map.ts';
 
 const namespaceNames = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
+/** As in kube-apiserver. */
+const resyncMs = 60_000;
 
 const classes = [
   {
@@ -27,6 +32,25 @@ export async function createSystemObjects(registry: Registry, context: WriteCont
       createIfMissing(registry, priorityClasses, { metadata: { name }, ...rest }, context),
     ),
   ]);
+}
+
+/** Creates a system namespace again after its deletion: no node has a Lease without `kube-node-lease`. Runs until the context's signal is aborted. */
+export async function keepSystemNamespaces(keeping: Keeping): Promise<void> {
+  const { registry, storeWatch, reader, context, clock, logger } = keeping;
+  const { signal } = context;
+  const changes = changesBelow(storeWatch, [namespaces.resource.storagePrefix]);
+  while (!signal.aborted) {
+    const changed = changes.next();
+    try {
+      for (const name of namespaceNames)
+        if (!(await reader.get(namespaces, name)))
+          await createIfMissing(registry, namespaces, { metadata: { name } }, context);
+    } catch (error) {
+      if (!signal.aborted) logger.warn('failed to create a system namespace', { error: messageOf(error) });
+    }
+    await sleep(clock, resyncMs, AbortSignal.any([signal, changed]));
+  }
+  changes.end();
 }
 
 /** @param object cluster-scoped, without apiVersion and kind. */

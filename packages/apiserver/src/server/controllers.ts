@@ -6,7 +6,7 @@ import { keepAuthenticationSettings } from '../aggregation/authentication-settin
 import { keepOwnApiServices } from '../aggregation/own-api-services.ts';
 import { advertiseServer } from '../bootstrap/kubernetes-service.ts';
 import { keepBootstrapRoles } from '../bootstrap/reconcile-roles.ts';
-import { createSystemObjects } from '../bootstrap/system-objects.ts';
+import { createSystemObjects, keepSystemNamespaces } from '../bootstrap/system-objects.ts';
 import { followFlowConfiguration } from '../flow-control/configuration.ts';
 import { type WriteContext, systemContext } from '../registry/request.ts';
 import { failureOf } from '../request/failure.ts';
@@ -65,9 +65,12 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   const { legacyUses } = core.access;
   const [range] = core.serviceRanges;
   const context = systemContext(tasks.signal);
+  // A webhook's own pod may need a system namespace or the kubernetes Service, so these pass no admission either.
+  const exempt = { ...context, isConsequence: true };
   const common = { registry, storeWatch, reader, context, clock, logger };
 
   tasks.run('pod cache warm-up', (signal) => warmPodCache(core, signal));
+  tasks.run('system namespaces', () => keepSystemNamespaces({ ...common, context: exempt }));
   tasks.run('service IP repair', () => services.keep(registry, context));
   tasks.run('flow control configuration', () => followFlowConfiguration({ ...common, control: flow, caches }));
   tasks.run('APIService auto-registration', () => keepOwnApiServices({ ...common, kinds, client, randomness }));
@@ -75,8 +78,6 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   if (intervalMs > 0) tasks.run('compactor', (signal) => runCompactor({ client, clock, logger, intervalMs }, signal));
   if (legacyUses) tasks.run('legacy token tracking', () => legacyUses.run(common));
   if (advertised && range) {
-    // A webhook's own pod may need this Service, so it passes no admission either.
-    const exempt = { ...context, isConsequence: true };
     tasks.run('kubernetes Service', () =>
       advertiseServer({ ...common, context: exempt, client, range, own: advertised }),
     );

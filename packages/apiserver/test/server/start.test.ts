@@ -19,3 +19,13 @@ t.test('the server says that it is alive, ready and which version it is', async 
   t.equal((await client.get('/readyz/constructor')).code, 404);
   t.match((await client.get('/version')).json, { major: '1', minor: '36' });
 });
+
+t.test('a deleted system namespace comes back', async (t) => {
+  const path = '/api/v1/namespaces/kube-node-lease';
+  const { metadata } = (await client.send(path, { method: 'DELETE' })).json;
+  const body = { metadata, spec: { finalizers: [] } };
+  t.equal((await client.send(`${path}/finalize`, { method: 'PUT', body })).code, 200);
+  let again = await client.get(path);
+  while (again.code === 404) again = await client.get(path);
+  t.not(again.json.metadata.uid, metadata.uid);
+});
