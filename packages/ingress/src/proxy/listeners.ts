@@ -42,7 +42,6 @@ type Server = HttpServer | Http2SecureServer;
 const substituteOffset = 8000;
 /** The time after which a connection without requests is closed, as in nginx. */
 const idleTimeoutMs = 75_000;
-const yearMs = 365 * 24 * 3600 * 1000;
 
 /** Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
 export async function listen({
@@ -56,8 +55,9 @@ export async function listen({
   const { certificate: cert, key } = await makeCertificate({
     subject: { commonName: 'Kubernetes Ingress Controller Fake Certificate' },
     purpose: { type: 'self-signed-server', hosts: [] },
-    notBefore: new Date(Date.now() - yearMs),
-    notAfter: new Date(Date.now() + yearMs),
+    // Nobody can verify it, so it need not expire.
+    notBefore: new Date('2020-01-01'),
+    notAfter: new Date('2049-01-01'),
   });
   const plain = createServer({ keepAliveTimeout: idleTimeoutMs });
   const secure = createSecureServer({
