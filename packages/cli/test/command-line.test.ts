@@ -24,6 +24,13 @@ void t.test('bash completes commands, flags and their choices', (t) => {
   t.end();
 });
 
+void t.test("the names of a project's clusters are completed", (t) => {
+  const script = `home=$(mktemp -d); cd "$home"; mkdir -p .flotilla/mine/{pki/store,logs}
+    for words in down 'get --cluster' 'image load --name'; do flotilla __complete -- $words m; done; rm -r "$home"`;
+  t.equal(bash(script), 'mine\nmine\n');
+  t.end();
+});
+
 void t.test("what only kubectl can do is answered with kubectl's command", (t) => {
   t.equal(
     bash(`flotilla exec web --kubeconfig /k -it -- sh -c 'a b' --config x; echo $?`),

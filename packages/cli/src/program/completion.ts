@@ -1,6 +1,7 @@
 /** Shell completion. The scripts ask `flotilla __complete`, which reads the program's own declarations, so they never go stale. */
 import { Argument, type Command, type Option } from 'commander';
 import type { ProgramContext } from '../commands/context.ts';
+import { localClusters, nearestStateBase } from '../terminal/project.ts';
 
 /** Each passes the words up to the cursor, and gets lines of `WORD<tab>DESCRIPTION`. Without any, it completes file names. */
 const scripts = {
@@ -69,7 +70,16 @@ function positionAfter(program: Command, words: readonly string[]): Position {
   return position;
 }
 
-function candidates({ command, argumentCount, option }: Position, current: string): readonly string[] {
+/** `--cluster` names a local cluster. So do `--name` and the first argument, where a command has both flags. */
+function wantsCluster({ command, argumentCount, option }: Position): boolean {
+  if (!optionWithValue(command, '--cluster')) return false;
+  if (option) return option.long === '--cluster' || option.long === '--name';
+  return argumentCount === 0 && command.registeredArguments.length > 0 && !!optionWithValue(command, '--name');
+}
+
+function candidates(position: Position, current: string): readonly string[] {
+  const { command, argumentCount, option } = position;
+  if (wantsCluster(position) && !current.startsWith('-')) return localClusters(nearestStateBase);
   if (option) return option.argChoices ?? [];
   const help = command.createHelp();
   const flag = /^(--[^=]+)=/.exec(current)?.[1];
