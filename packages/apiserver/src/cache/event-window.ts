@@ -18,7 +18,8 @@ export interface WindowLimits {
 export interface WindowOptions {
   readonly limits: WindowLimits;
   readonly clock: Clock;
-  readonly onDropped?: (event: CacheEvent) => void;
+  /** Gets each event once, when it is no longer in the newest eighth of the window. It returns an equal one that is cheaper to keep. */
+  readonly onAged: (event: CacheEvent) => CacheEvent;
 }
 
 export interface EventWindow {
@@ -32,7 +33,7 @@ export interface EventWindow {
 }
 
 interface Entry {
-  readonly event: CacheEvent;
+  event: CacheEvent;
   readonly sinceMs: number;
 }
 
@@ -42,12 +43,21 @@ function bytesOf({ previous }: CacheEvent): number {
 }
 
 /** @param start the revision of the list that the window follows. */
-export function createEventWindow({ limits, clock, onDropped }: WindowOptions, start: number): EventWindow {
+export function createEventWindow({ limits, clock, onAged }: WindowOptions, start: number): EventWindow {
   const { capacity, maxBytes, maxAgeMs } = limits;
   /** Undefined where an event was dropped. */
   let entries: (Entry | undefined)[] = [];
   let head = 0;
+  /** The entries before this one have aged. It is never before `head`. */
+  let young = 0;
   let bytes = 0;
+
+  const ageUpTo = (end: number): void => {
+    for (; young < end; young++) {
+      const entry = entries[young];
+      if (entry) entry.event = onAged(entry.event);
+    }
+  };
 
   const isOver = ({ sinceMs }: Entry): boolean => {
     return entries.length - head > capacity || bytes > maxBytes || clock.monotonicMs() - sinceMs > maxAgeMs;
@@ -58,8 +68,8 @@ export function createEventWindow({ limits, clock, onDropped }: WindowOptions, s
     start = revision;
     for (let entry = entries[head]; entry?.event.revision === revision; entry = entries[head]) {
       bytes -= bytesOf(entry.event);
+      ageUpTo(head + 1);
       entries[head++] = undefined;
-      onDropped?.(entry.event);
     }
   };
 
@@ -68,6 +78,7 @@ export function createEventWindow({ limits, clock, onDropped }: WindowOptions, s
     // The array is shortened only when half of it is empty, so that not every event causes a copy.
     if (head * 2 < entries.length) return;
     entries = entries.slice(head);
+    young -= head;
     head = 0;
   };
 
@@ -79,6 +90,7 @@ export function createEventWindow({ limits, clock, onDropped }: WindowOptions, s
       entries.push({ event, sinceMs: clock.monotonicMs() });
       bytes += bytesOf(event);
       trim();
+      ageUpTo(entries.length - capacity / 8);
     },
     expire: trim,
     after(revision) {

@@ -70,9 +70,11 @@ export class KindCache implements Subscriber {
   readonly #unreadable = new Set<string>();
   /** The objects that this server is writing, by key, until the store reports a change there. */
   readonly #drafts = new InFlightMap<string, Draft>();
-  /** In a larger collection, a version is packed when its event leaves the window. */
+  /** In a larger collection, versions are packed as their events age. */
   readonly #unpackedMax: number;
   readonly #pack = createPacker();
+  /** A version is in two events, and is packed once. */
+  readonly #packed = new WeakMap<Version, Version>();
   #keys = new SortedKeys();
   #byNode = new MultiMap<Version>();
   #loadRevision = 0;
@@ -92,7 +94,7 @@ export class KindCache implements Subscriber {
       limits: window,
       prefix: resource.storagePrefix,
       decode: (kv) => this.#decode(kv, keyOf(kv)),
-      onDropped: ({ current }) => current && this.#packIfPresent(current),
+      onAged: (event) => this.#packEvent(event),
     });
   }
 
@@ -325,12 +327,22 @@ export class KindCache implements Subscriber {
     }
   }
 
-  #packIfPresent(version: Version): void {
-    if (this.size <= this.#unpackedMax || this.#objects.get(version.key) !== version) return;
-    const packed = this.#pack(version);
+  #packEvent(event: CacheEvent): CacheEvent {
+    if (this.size <= this.#unpackedMax) return event;
+    const { revision, previous, current } = event;
+    return new CacheEvent(revision, previous && this.#packVersion(previous), current && this.#packVersion(current));
+  }
+
+  /** If it is the present version, the packed one takes its place. */
+  #packVersion(version: Version): Version {
+    const packed = this.#packed.get(version) ?? this.#pack(version);
+    if (packed === version) return version;
+    this.#packed.set(version, packed);
+    if (this.#objects.get(version.key) !== version) return packed;
     this.#objects.set(version.key, packed);
     this.#byNode.delete(nodeNameField(version), version);
     this.#byNode.add(nodeNameField(packed), packed);
+    return packed;
   }
 
   #apply({ type, key, revision, kv }: StoreChange): void {

@@ -1,5 +1,8 @@
+import { systemClock } from '@flotilla/base';
 import fc from 'fast-check';
 import t from 'tap';
+import { CacheEvent } from '../../dist/cache/cache-event.js';
+import { createEventWindow } from '../../dist/cache/event-window.js';
 import { createPacker, sizeOfVersion } from '../../dist/cache/packed-version.js';
 
 const versionOf = (text: string) => ({
@@ -29,4 +32,27 @@ t.test('versions that have little in common stay as they are', async (t) => {
   const pack = createPacker();
   for (const version of ['a', 'b'].map((letter) => versionOf(JSON.stringify({ data: letter.repeat(200) }))))
     t.equal(pack(version), version);
+});
+
+t.test('a window replaces all but its newest eighth, and hands over each event once', async (t) => {
+  const aged: number[] = [];
+  const onAged = ({ revision }: CacheEvent): CacheEvent => {
+    aged.push(revision);
+    return new CacheEvent(revision, undefined, versionOf('aged'));
+  };
+  let nowMs = 0;
+  const clock = { ...systemClock, monotonicMs: () => nowMs };
+  const window = createEventWindow({ limits: { capacity: 16, maxBytes: Infinity, maxAgeMs: 10 }, clock, onAged }, 0);
+  const revisions = Array.from({ length: 100 }, (_, index) => index + 1);
+  for (const revision of revisions) window.push(new CacheEvent(revision, undefined, versionOf('young')));
+  t.equal(
+    window
+      .after(96)
+      .map(({ current }) => current?.bytes)
+      .join(),
+    'aged,aged,young,young',
+  );
+  nowMs = 11;
+  window.expire();
+  t.same(aged, revisions);
 });

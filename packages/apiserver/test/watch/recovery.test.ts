@@ -139,3 +139,20 @@ t.test('a new server loads all pages of pods before anybody asks', async (t) => 
   const { json } = await cluster.client(cluster.admin, server).get('/api/v1/namespaces/many/pods');
   t.equal(json.items.map(({ metadata }) => metadata.name).join(), names.join());
 });
+
+t.test('a watch that starts among the packed events of a large collection gets what was written', async (t) => {
+  const small = cluster.client(cluster.admin, await cluster.another({ windowCapacity: 40 }));
+  const path = '/api/v1/namespaces/packed/configmaps';
+  await small.create('/api/v1/namespaces', { metadata: { name: 'packed' } });
+  const start = (await small.get(path)).json.metadata.resourceVersion;
+  const written: unknown[] = [];
+  const names = Array.from({ length: 15 }, (_, index) => `c-${index}`);
+  for (const name of names) written.push((await small.create(path, configMap(name))).json);
+  for (const name of names) {
+    const body = { ...configMap(name), data: { changed: name } };
+    written.push((await small.send(`${path}/${name}`, { method: 'PUT', body })).json);
+  }
+  const stream = small.watch(`${path}?watch=1&resourceVersion=${start}`);
+  t.teardown(() => stream.stop());
+  for (const object of written) t.same((await stream.next()).object, object);
+});
