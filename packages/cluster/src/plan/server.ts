@@ -64,7 +64,7 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
     'heartbeat-interval': spec.store.heartbeatIntervalMs,
     'election-timeout': spec.store.electionTimeoutMs,
     // The API servers have caches of their own. And between two compactions, a burst of 150,000 pods writes more than etcd's default quota.
-    'value-cache-bytes': 16 * 1024 ** 2,
+    'value-cache-bytes': 4 * 1024 ** 2,
     'quota-backend-bytes': 8 * 1024 ** 3,
     // The log is in memory too. Frequent truncations keep it near the 5,000 entries that slow followers may need.
     'snapshot-count': 1_000,

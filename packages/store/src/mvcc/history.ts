@@ -104,9 +104,10 @@ export class History {
   #emptied: number[] = [];
   #dirtyBytes = 0;
 
-  constructor(options: { archive?: PageArchive | undefined; cacheBytes?: number } = {}) {
+  /** @param options.cacheMaxBytes can only lower the cache's own bound */
+  constructor(options: { readonly archive: PageArchive | undefined; readonly cacheMaxBytes: number }) {
     this.#archive = options.archive;
-    this.#cacheMaxBytes = options.cacheBytes ?? defaultCacheBytes;
+    this.#cacheMaxBytes = Math.min(options.cacheMaxBytes, defaultCacheBytes);
     this.#cacheBytes = Math.min(initialCacheBytes, this.#cacheMaxBytes);
   }
 

@@ -33,7 +33,7 @@ export interface CompactionObserver {
 export interface KeyspaceOptions {
   /** The archive from which the history's pages are read back. Without an archive, the history stays in memory and is compacted at once. */
   readonly archive?: PageArchive | undefined;
-  /** The most bytes of newest values that stay in memory. Default: all. */
+  /** The most bytes of newest values that stay in memory, and of the history's pages. Default: all. */
   readonly valueCacheBytes?: number | undefined;
 }
 
@@ -50,7 +50,7 @@ export class Keyspace {
 
   constructor(leases: LeaseTable, { archive, valueCacheBytes = Infinity }: KeyspaceOptions = {}) {
     this.leases = leases;
-    this.history = new History({ archive });
+    this.history = new History({ archive, cacheMaxBytes: valueCacheBytes });
     this.#evictor = new ValueEvictor(this.table, valueCacheBytes);
   }
 
