@@ -80,8 +80,10 @@ export const load: Row<keyof typeof quantities> = {
   },
 };
 
-function samplePss({ plane, sample: { figures } }: Test): number {
-  const pssMiB = plane.processes().reduce((sum, { pid }) => sum + (memoryOfRunning(pid)?.pssMiB ?? 0), 0);
+function samplePss({ plane, sample: { figures, usage } }: Test): number {
+  const each = plane.processes().map(({ name, pid }) => ({ name, pssMiB: memoryOfRunning(pid)?.pssMiB ?? 0 }));
+  const pssMiB = each.reduce((sum, one) => sum + one.pssMiB, 0);
+  if (pssMiB > (figures.peak ?? 0)) usage['at the peak'] = each.map((one) => ({ ...one, cpuSeconds: 0 }));
   figures.peak = Math.max(figures.peak ?? 0, pssMiB);
   return pssMiB;
 }
