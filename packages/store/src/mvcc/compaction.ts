@@ -24,20 +24,16 @@ export interface Compaction {
 /** @param from the revision of the last finished compaction. */
 export function startCompaction(keyspace: Keyspace, { from, to }: { from: number; to: number }): Compaction {
   const { history, compactionObserver } = keyspace;
-  let next = from;
+  // Pages are walked by index, because one revision may fill many. None is removed before the walk has ended.
+  let next = history.pageIndexFrom(from);
   let sparse: Iterator<SparsePage> | undefined;
   const step = (goesOn: (pages: number) => boolean): boolean => {
     let done = 0;
     do {
       if (!sparse) {
-        const index = history.pageIndexFrom(next);
-        const page = history.page(index);
-        if (page && page.name.main <= to) {
-          dropFromPage(keyspace, index, { from, to });
-          next = page.lastMain + 1;
-        } else {
-          sparse = history.sparsePages(to).values();
-        }
+        const page = history.page(next);
+        if (page && page.name.main <= to) dropFromPage(keyspace, next++, { from, to });
+        else sparse = history.sparsePages(to).values();
       } else {
         const page = sparse.next();
         if (page.done === true) return true;

@@ -80,6 +80,8 @@ class PageState implements Page {
   isOpen: boolean;
   /** Rises with each change, so that a finished write knows whether it wrote the page as it is now. */
   changeCount = 0;
+  /** The `changeCount` of the last finished write. */
+  writtenCount = 0;
   isInArchive = false;
 
   constructor(name: Revision, isOpen: boolean) {
@@ -269,7 +271,10 @@ export class History {
     return {
       changes,
       settle: () => {
-        for (const { page, changeCount } of taken) if (page.changeCount === changeCount) this.#cache(page);
+        for (const { page, changeCount } of taken) {
+          page.writtenCount = changeCount;
+          if (page.changeCount === changeCount) this.#cache(page);
+        }
       },
     };
   }
@@ -280,6 +285,8 @@ export class History {
     if (last?.isOpen === true) {
       if (last.length + recordBytes <= (last.buffer as Uint8Array).length) return last;
       close(last);
+      // In a quiet store it was written while it was open, and no further write will come.
+      if (last.writtenCount === last.changeCount) this.#cache(last);
     }
     const page = new PageState(name, true);
     page.buffer = Buffer.allocUnsafeSlow(Math.max(pageBytesMax, recordBytes));

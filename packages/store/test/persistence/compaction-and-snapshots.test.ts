@@ -189,3 +189,23 @@ t.test('a damaged, cut or foreign snapshot is refused and the old state stays', 
   t.equal(hashState(again.store), hash);
   await again.state.close();
 });
+
+t.test('a compaction frees the keys of one deletion, whose tombstones fill many pages', async (t) => {
+  const opened = await createMachine().open();
+  const { store, state } = opened;
+  const compact = async (): Promise<void> => {
+    await applyAndFlush(opened, [put('last')]);
+    await applyAndFlush(opened, [entryData('compact', { revision: store.revision })]);
+    await state.compacted(store.compactRevision);
+  };
+  await applyAndFlush(
+    opened,
+    Array.from({ length: 1_000 }, (_, i) => put(`k${i}`, 'x'.repeat(500))),
+  );
+  await compact();
+  const before = state.sizeInUseBytes;
+  await applyAndFlush(opened, [entryData('deleteRange', { key: Buffer.from('k'), range_end: Buffer.from('l') })]);
+  await compact();
+  t.ok(state.sizeInUseBytes < before / 10, `${state.sizeInUseBytes} of ${before} bytes are in use`);
+  await state.close();
+});
