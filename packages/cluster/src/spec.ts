@@ -12,7 +12,7 @@ export interface ClusterSpec {
   readonly stateDirectory: string;
   /** The context in the administrator's kubeconfig of a local cluster. Default: `name`. */
   readonly contextName?: string;
-  /** The name with which the cluster began, if its directory has been renamed since. */
+  /** The name with which the cluster began: its directory may have been renamed since. Default: `name`. */
   readonly firstName?: string | undefined;
   /** The first machine issues the credentials. */
   readonly machines: readonly Machine[];
