@@ -12,6 +12,8 @@ export interface KubeconfigFlags extends ClusterChoice {
   /** The file to merge into, or true for kubectl's. */
   readonly merge?: string | true;
   readonly keepContext?: boolean;
+  /** Prints the file's absolute path instead of its content. */
+  readonly path?: boolean;
 }
 
 export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: ProgramContext): Promise<void> {
@@ -19,7 +21,8 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
   const ofMachine = machineKubeconfig(flags);
   if (merge === undefined) {
     if (keepsContext) throw new OperatingError('INVALID_OPTIONS', '--keep-context needs --merge');
-    return screen.write(readFileSync(ofMachine ?? chooseLocalState(flags).kubeconfig, 'utf8'));
+    const kubeconfig = ofMachine ?? chooseLocalState(flags).kubeconfig;
+    return screen.write(flags.path === true ? `${kubeconfig}\n` : readFileSync(kubeconfig, 'utf8'));
   }
   if (ofMachine !== undefined) {
     throw new OperatingError(

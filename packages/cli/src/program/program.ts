@@ -98,6 +98,7 @@ function addLocalCommands(program: Command, context: ProgramContext): void {
       'add its context to this file (default: $KUBECONFIG, or ~/.kube/config), and switch to it',
     )
     .option('--keep-context', 'do not switch the current context')
+    .addOption(new Option('--path', 'print the path of the file instead of its content').conflicts('merge'))
     .action(async (flags: KubeconfigFlags) =>
       (await import('../commands/kubeconfig.ts')).runKubeconfig(flags, context),
     );
