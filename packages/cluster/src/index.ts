@@ -45,6 +45,7 @@ export {
   etcdctlEnvironment,
   readRunning,
   writeRunning,
+  shellExports,
   shellQuote,
 } from './state/running-file.ts';
 export {

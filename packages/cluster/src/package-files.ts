@@ -13,6 +13,8 @@ export const packageFiles = {
   /** The `kube-apiserver`, `etcd` and `kubectl` that envtest runs. */
   envtest: packageFile('packages/cli/envtest/'),
   example: packageFile('examples/web.yaml'),
+  /** The include directory of the .proto files. */
+  proto: packageFile('proto'),
 } as const;
 
 /** The config of a plain `flotilla up`. docs/decisions/the-default-cluster-is-small.md explains why. */

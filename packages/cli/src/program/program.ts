@@ -18,6 +18,7 @@ import { addCompletionCommands } from './completion.ts';
 import { addComposeCommands } from './compose.ts';
 import type { ProgramContext } from '../commands/context.ts';
 import { addDashboardCommand } from './dashboard.ts';
+import { addEndpointsCommand } from './endpoints.ts';
 import { addImageCommands } from './image.ts';
 import type { KubeconfigFlags } from '../commands/kubeconfig.ts';
 import type { ListFlags } from '../commands/list.ts';
@@ -47,6 +48,7 @@ export function createProgram(context: ProgramContext): Command {
   addBackupCommands(program, context);
   program.commandsGroup('Any cluster:');
   addStatusCommand(program, context);
+  addEndpointsCommand(program, context);
   addNodeCommands(program, context);
   addAddonsCommands(program, context);
   addObjectCommands(program, context);

@@ -110,12 +110,16 @@ export function removeRunning(file: string): void {
 
 /** The content of `etcdctl.env`, for a shell to source. @param tls undefined if the store speaks plain HTTP */
 export function etcdctlEnvironment(endpoints: readonly string[], tls: StoreTlsFiles | undefined): string {
-  const variables = {
+  return shellExports({
     ETCDCTL_ENDPOINTS: endpoints.join(','),
     ETCDCTL_CACERT: tls?.authority,
     ETCDCTL_CERT: tls?.certificate,
     ETCDCTL_KEY: tls?.key,
-  };
+  });
+}
+
+/** Returns an `export` line for each variable. One without a value is unset, so that the shell keeps no older value. */
+export function shellExports(variables: Readonly<Record<string, string | undefined>>): string {
   const line = ([name, value]: [string, string | undefined]): string =>
     value === undefined ? `unset ${name}\n` : `export ${name}=${shellQuote(value)}\n`;
   return Object.entries(variables).map(line).join('');
