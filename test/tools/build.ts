@@ -54,6 +54,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   kubernetes: createEnvironment,
   'add-ons': createEnvironment,
   'docker-cli': createEnvironment,
+  minio: createEnvironment,
   mongodb: createEnvironment,
   redis: createEnvironment,
   tilt: createEnvironment,

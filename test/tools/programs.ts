@@ -32,6 +32,7 @@ export const libraryManifests = {
   kubernetes: 'kubernetes/environment.yml',
   'add-ons': 'add-ons/environment.yml',
   'docker-cli': 'docker-cli/environment.yml',
+  minio: 'minio/environment.yml',
   mongodb: 'mongodb/environment.yml',
   redis: 'redis/environment.yml',
   tilt: 'tilt/environment.yml',
@@ -50,6 +51,7 @@ export const prebuiltTools: readonly Tool[] = [
   'docker-cli',
   'docker-compose',
   'kubernetes',
+  'minio',
   'python-kubernetes',
   'test-runners',
 ];

@@ -27,10 +27,14 @@ export function filesBelow(directory: string): readonly string[] {
 
 export const postgresVersion = installedVersion('/usr/lib/postgresql', /^\d+$/);
 
-/** Debian's PostgreSQL server with one of its client programs, and the directory of the programs. */
-export function postgresEntries(client: string): { bin: string; entries: readonly LayerEntry[] } {
+/** Debian's PostgreSQL server with these of its client programs, and the directory of the programs. */
+export function postgresEntries(...clients: readonly string[]): { bin: string; entries: readonly LayerEntry[] } {
   const home = `/usr/lib/postgresql/${postgresVersion}`;
-  const programs = ['bin/initdb', 'bin/postgres', `bin/${client}`, 'lib/plpgsql.so', 'lib/dict_snowball.so'];
+  const programs = [
+    ...['initdb', 'postgres', ...clients].map((name) => `bin/${name}`),
+    'lib/plpgsql.so',
+    'lib/dict_snowball.so',
+  ];
   const data = [...filesBelow(`/usr/share/postgresql/${postgresVersion}`), '/usr/share/zoneinfo/UTC'];
   return { bin: `${home}/bin`, entries: programEntries(...programs.map((name) => join(home, name)), ...data) };
 }
