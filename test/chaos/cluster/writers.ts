@@ -135,7 +135,7 @@ async function patchData(api: ApiClient, name: string, data: Record<string, stri
   return revisionOf(metadata.resourceVersion);
 }
 
-/** Fenced elections need gRPC, and an identity of their own: all writes of a candidate must carry a fence. */
+/** Fenced elections need gRPC. */
 async function candidateClient({ hosts }: Fleet, { host }: ChaosMachine, token: string): Promise<ApiClient> {
   const server = `https://127.0.0.1:${await hosts.forward({ host: host.address, port: 6443 })}`;
   const ca = readFileSync(host.path(`${stateDirectory}/pki/ca.crt`));

@@ -5,8 +5,9 @@
  *   1. the fence's key exists with the fence's create revision,
  *   2. no candidate of that election is older, so the key is the leader's, and
  *   3. the key's lease was granted by the writer's own identity. A controller's ServiceAccount writes for the controller manager.
- * A write without a fence happens only if its identity stands in no election (no key below its campaigns prefix).
- * Under impersonation the writer is the authenticated user, and without a fence neither user may be a candidate.
+ * A write of a built-in component or an add-on without a fence happens only if its identity stands in no election (no key below its
+ * campaigns prefix). Any other identity may be shared, as by a controller on a laptop and kubectl, so it may always write without a fence.
+ * Under impersonation the writer is the authenticated user, and without a fence the rule applies to both users.
  * Both rules are compares, so they hold on every API server, and also when the write would change nothing.
  */
 import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
@@ -33,8 +34,13 @@ export interface FencedWrite {
 export function fenceGuards(requester: Requester, fence: Fence | undefined, write: FencedWrite): readonly Guard[] {
   const identity = electionIdentity(requester);
   if (fence) return [leads(controllerAccounts.has(identity) ? controllerManager : identity, fence, write)];
-  const own = campaignsNowhere(identity, write);
-  return requester.impersonator ? [own, campaignsNowhere(requester.user.name, write)] : [own];
+  const users = requester.impersonator ? [identity, requester.user.name] : [identity];
+  return users.filter(isBuiltInCandidate).map((user) => campaignsNowhere(user, write));
+}
+
+/** True for the users of the scheduler, the controller manager and the add-ons, which no other program shares. */
+function isBuiltInCandidate(user: string): boolean {
+  return user === controllerManager || user === 'system:kube-scheduler' || user.startsWith('flotilla:');
 }
 
 /** The keys of a fence, encoded once for all writes of its term. */

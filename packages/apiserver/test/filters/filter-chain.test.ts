@@ -209,15 +209,15 @@ function seriesOf(page: string, name: string): readonly string[] {
   return series.map(([, labels, value]) => `${valuesOf(labels)}: ${value}`).toSorted();
 }
 
-t.test('a candidate does not escape its fence by impersonation', async (t) => {
-  const identity = await cluster.authority.client('operator', ['system:masters']);
+t.test('an add-on does not escape its fence by impersonation', async (t) => {
+  const identity = await cluster.authority.client('flotilla:operator', ['system:masters']);
   const { resources, leases, elections } = grpcOf(t, identity);
   const name = Buffer.from('operator');
   const { ID: lease } = await leases.LeaseGrant({ TTL: 60 });
   const { leader = null } = await elections.Campaign({ name, lease });
   const fence = { key: leader?.key ?? null, create_revision: leader?.rev ?? 0 };
 
-  const needsFence = /User "operator" .* its writes must carry a fence/u;
+  const needsFence = /User "flotilla:operator" .* its writes must carry a fence/u;
   const overRest = await cluster
     .client(identity)
     .send(configMaps, { method: 'POST', body: configMap('unfenced'), headers: as('jane').metadata });

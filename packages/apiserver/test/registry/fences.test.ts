@@ -99,6 +99,20 @@ t.test('a leader writes with its fence; its identity writes nothing without one'
   t.ok(afterwards.object.length > 0, 'who has resigned needs no fence any more');
 });
 
+t.test("a user's campaign does not lock out other clients of that user, and its term is still fenced", async (t) => {
+  const user = await cluster.authority.client('flotilla-admin', ['system:masters']);
+  const [controller, kubectl] = [grpcClient(cluster, user), cluster.client(user)];
+  t.teardown(() => controller.close());
+  const { fence, lease } = await lead(controller);
+  const created = await kubectl.send(configMaps, { method: 'POST', body: configMap('by-kubectl') });
+  t.match(created.json, { kind: 'ConfigMap' });
+  await controller.resources.Create({ ref: maps, object: body(configMap('by-leader')), fence });
+
+  await controller.leases.LeaseRevoke({ ID: lease });
+  const late = controller.resources.Create({ ref: maps, object: body(configMap('by-deposed-leader')), fence });
+  t.equal((await refusal(late)).reason, 'LeaderFenced');
+});
+
 t.test('a deposed leader changes nothing, on any verb, and no revision moves', async (t) => {
   const old = await lead(a);
   const { object } = await a.resources.Create({
