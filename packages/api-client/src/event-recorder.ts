@@ -12,7 +12,6 @@
 import { type Event, type KubeObject, events, timestamp } from '@flotilla/api';
 import {
   type Clock,
-  type Logger,
   type Randomness,
   createBoundedMap,
   messageOf,
@@ -21,6 +20,7 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
+import type { LogSink } from './log-sink.ts';
 import type { ApiClient } from './client/client.ts';
 import { isNamespaceTerminating, unlessNotFound } from './transport/errors.ts';
 
@@ -53,7 +53,7 @@ export interface EventRecorderOptions {
   readonly combinesSimilar?: boolean;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
-  readonly logger?: Logger;
+  readonly logger?: LogSink;
 }
 
 const maxWaiting = 10_000;

@@ -3,6 +3,7 @@ export {
   type ApiClient,
   type ApiClientOptions,
   type ApiClientTls,
+  type ApplyOptions,
   type ChangeOptions,
   type InNamespace,
   type ObjectName,
@@ -15,6 +16,8 @@ export {
   createApiClient,
   createRenewableClient,
 } from './client/client.ts';
+export type { Manifest, ManifestValue, QuantityField, QuantityValue } from './client/manifest.ts';
+export type { LogSink } from './log-sink.ts';
 export type { Candidate, ElectionService, CampaignResult } from './transport/election-service.ts';
 export {
   ApiError,

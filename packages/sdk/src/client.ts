@@ -6,6 +6,7 @@ export {
   clusterRoleBindings,
   clusterRoles,
   configMaps,
+  controllerReference,
   cronJobs,
   customResourceDefinitions,
   daemonSets,
@@ -99,4 +100,5 @@ export {
   loadKubeconfig,
   runWorkers,
 } from '@flotilla/api-client';
+export { findCredentials, runController } from '@flotilla/api-client/controller';
 export { type TaskGroup, createTaskGroup, systemClock, systemRandomness } from '@flotilla/base';

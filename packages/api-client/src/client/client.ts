@@ -2,7 +2,7 @@
  * The typed client. A `ResourceClient` has the verbs of one kind. An `ApiClient` creates them, and carries what all
  * writes share: the field manager and, for a leader, the fence of its term (`withFence`).
  */
-import { type DeleteOptions, type Kind, type KubeObject, type Model, fillNullLists, livesOn } from '@flotilla/api';
+import { type DeleteOptions, type KubeObject, type Model, fillNullLists, livesOn } from '@flotilla/api';
 import { OperatingError, systemClock, systemRandomness } from '@flotilla/base';
 import { aggregatedTransport } from '../transport/aggregated-transport.ts';
 import { withBatchedWrites } from '../transport/batched-writes.ts';
@@ -26,15 +26,23 @@ import type {
   WatchOptions,
   WriteOptions,
 } from '../transport/transport.ts';
+import type { Manifest } from './manifest.ts';
 
 /**
- * The part of a kind that a client needs. Every `Kind<T>` of @flotilla/api has it; for any other kind, write a plain
- * object with these fields.
+ * Identifies a kind whose objects have the type `T`. The built-in kinds are exported under their plural names, such as `pods`. For any
+ * other kind, use `customResource`, or write a plain object with these fields.
  */
-export type ResourceType<T extends KubeObject = KubeObject> = Pick<
-  Kind<T>,
-  'group' | 'version' | 'kind' | 'plural' | 'namespaced'
-> & { readonly model?: Model<T> | undefined };
+export interface ResourceType<T extends KubeObject = KubeObject> {
+  /** The API group, such as `apps`; the empty string for the core group. */
+  readonly group: string;
+  readonly version: string;
+  readonly kind: string;
+  /** The resource name in URLs, such as `pods`. */
+  readonly plural: string;
+  readonly namespaced: boolean;
+  /** The fields of a built-in kind. @internal */
+  readonly model?: Model<T> | undefined;
+}
 
 /** Names one object; `namespace` is absent for cluster-scoped kinds. */
 export interface ObjectName {
@@ -52,6 +60,11 @@ export type ChangeOptions = Omit<WriteOptions, 'fence'>;
 
 export interface PatchOptions extends ChangeOptions {
   readonly subresource?: string | undefined;
+}
+
+export interface ApplyOptions extends PatchOptions {
+  /** Takes ownership of fields that another field manager has set to other values. Default: such a write fails with a conflict. */
+  readonly force?: boolean | undefined;
 }
 
 /** The verbs of a subresource, such as POST pods/NAME/binding. */
@@ -72,10 +85,12 @@ export interface ResourceClient<T extends KubeObject> {
   get(at: ObjectName, options?: GetOptions): Promise<T>;
   list(options?: ListOptions & InNamespace): Promise<ObjectList<T>>;
   watch(options?: WatchOptions & InNamespace): AsyncIterable<WatchEvent<T>>;
-  create(object: T, options?: ChangeOptions): Promise<T>;
+  create(object: T | Manifest<T>, options?: ChangeOptions): Promise<T>;
+  /** Server-side apply: creates the object or sets the given fields, and writes nothing if they already have these values. */
+  apply(object: T | Manifest<T>, options?: ApplyOptions): Promise<T>;
   /** If the object has a resourceVersion, the update succeeds only on that version. */
-  update(object: T, options?: ChangeOptions): Promise<T>;
-  updateStatus(object: T, options?: ChangeOptions): Promise<T>;
+  update(object: T | Manifest<T>, options?: ChangeOptions): Promise<T>;
+  updateStatus(object: T | Manifest<T>, options?: ChangeOptions): Promise<T>;
   patch(at: ObjectName, patch: Patch, options?: PatchOptions): Promise<T>;
   /** @returns the object if it is still terminating (grace period, finalizers); undefined if it is gone. */
   delete(at: ObjectName, body?: DeleteOptions, options?: ChangeOptions): Promise<T | undefined>;
@@ -206,6 +221,11 @@ async function* eventsAs<T extends KubeObject>(
   for await (const event of events) yield { ...event, object: as(event.object) };
 }
 
+/** A manifest is sent as it is. The server fills in its defaults, and rejects it if it is incomplete. */
+function toObject(manifest: object): KubeObject {
+  return manifest as KubeObject;
+}
+
 function resourceClient<T extends KubeObject>(
   transport: Transport,
   type: ResourceType<T>,
@@ -245,11 +265,23 @@ function resourceClient<T extends KubeObject>(
       const events = transport.watch(collection(namespace), options);
       return hasNulls() ? eventsAs(events, as) : (events as AsyncIterable<WatchEvent<T>>);
     },
-    create: async (object, options) =>
-      as(await transport.create(collection(object.metadata.namespace), object, write(options))),
-    update: async (object, options) => as(await transport.update(at(object.metadata), object, write(options))),
-    updateStatus: async (object, options) =>
-      as(await transport.update(at(object.metadata, 'status'), object, write(options))),
+    async create(manifest, options) {
+      const object = toObject(manifest);
+      return as(await transport.create(collection(object.metadata.namespace), object, write(options)));
+    },
+    async apply(manifest, { force, subresource, ...options } = {}) {
+      const body = toObject(manifest);
+      const patch = { type: 'application/apply-patch+yaml', body, force } as const;
+      return as(await transport.patch(at(body.metadata, subresource), patch, write(options)));
+    },
+    async update(manifest, options) {
+      const object = toObject(manifest);
+      return as(await transport.update(at(object.metadata), object, write(options)));
+    },
+    async updateStatus(manifest, options) {
+      const object = toObject(manifest);
+      return as(await transport.update(at(object.metadata, 'status'), object, write(options)));
+    },
     patch: async (name, patch, { subresource, ...options } = {}) =>
       as(await transport.patch(at(name, subresource), patch, write(options))),
     async delete(name, body = {}, options) {

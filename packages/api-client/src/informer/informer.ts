@@ -14,13 +14,13 @@
 import type { KubeObject } from '@flotilla/api';
 import {
   type Clock,
-  type Logger,
   type Randomness,
   type TaskGroup,
   silentLogger,
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
+import type { LogSink } from '../log-sink.ts';
 import type { ApiClient, InNamespace, ResourceType } from '../client/client.ts';
 import { type Indexers, type ReadonlyIndexer, createIndexer } from './indexer.ts';
 import { keyOf, revisionOf } from '../client/keys.ts';
@@ -46,7 +46,7 @@ export interface InformerOptions<T extends KubeObject> extends Selectors, InName
   readonly hints?: ReadHints | undefined;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
-  readonly logger?: Logger;
+  readonly logger?: LogSink;
 }
 
 export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {

@@ -11,15 +11,8 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { KubeObject } from '@flotilla/api';
-import {
-  type Clock,
-  type Logger,
-  type Randomness,
-  AssertionFailure,
-  createBackoff,
-  messageOf,
-  sleep,
-} from '@flotilla/base';
+import { type Clock, type Randomness, AssertionFailure, createBackoff, messageOf, sleep } from '@flotilla/base';
+import type { LogSink } from '../log-sink.ts';
 import type { InNamespace, ResourceClient } from '../client/client.ts';
 import { isExpired, isResourceVersionTooLarge } from '../transport/errors.ts';
 import type { ObjectList, ReadHints, Selectors, WatchEvent } from '../transport/transport.ts';
@@ -39,7 +32,7 @@ export interface ReflectorOptions<T extends KubeObject> extends Selectors, InNam
   readonly sink: ReflectorSink<T>;
   readonly clock: Clock;
   readonly randomness: Randomness;
-  readonly logger: Logger;
+  readonly logger: LogSink;
 }
 
 export interface Reflector {

@@ -6,7 +6,8 @@
  * assertion, which is a bug.
  */
 import { setMaxListeners } from 'node:events';
-import { AssertionFailure, type Logger, messageOf, silentLogger } from '@flotilla/base';
+import { AssertionFailure, messageOf, silentLogger } from '@flotilla/base';
+import type { LogSink } from '../log-sink.ts';
 import { isConflict, isLeaderFenced, isTooManyRequests } from '../transport/errors.ts';
 import type { WorkQueue } from './work-queue.ts';
 
@@ -21,7 +22,7 @@ export interface WorkersOptions {
   readonly workers: number;
   readonly reconcile: Reconcile;
   readonly signal: AbortSignal;
-  readonly logger?: Logger;
+  readonly logger?: LogSink;
 }
 
 /** Resolves when the signal is aborted or the queue closed, and every running reconcile has returned. */

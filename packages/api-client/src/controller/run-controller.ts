@@ -1,0 +1,129 @@
+/**
+ * Runs a controller as a whole program: credentials, leader election, one term after another, health and metrics, and shutdown.
+ * The models are controller-runtime's manager and kube-rs's `Controller`.
+ */
+import { randomBytes } from 'node:crypto';
+import { hostname } from 'node:os';
+import { type KubeObject, leases } from '@flotilla/api';
+import { type Clock, OperatingError, type Running, createLogger, createTaskGroup, systemClock } from '@flotilla/base';
+import { Metrics, workQueueMetrics } from '@flotilla/base/metrics';
+import { type ApiClient, createApiClient } from '../client/client.ts';
+import { type LeaderTerm, createLeaderElector } from '../election/leader-elector.ts';
+import { type LogSink, loggerOver } from '../log-sink.ts';
+import { clientMetrics } from '../monitoring/client-metrics.ts';
+import { unlessNotFound } from '../transport/errors.ts';
+import { findCredentials } from './credentials.ts';
+import { type EndpointAddress, type ReplicaState, serveEndpoints } from './endpoints.ts';
+import { type ReconcilerOptions, reconcilerSetup } from './reconciler.ts';
+import { type ControllerSetup, runTerm } from './term.ts';
+
+/** The options that every controller has. */
+export interface ControllerOptions {
+  /**
+   * Names the election, its Lease in `kube-system`, and the field manager. All replicas use the same name, and no other controller in
+   * the cluster may use it. It must be a valid object name, such as `greeter`.
+   */
+  readonly name: string;
+  /** The caller must close a client that it passes. Default: a client with the credentials of `findCredentials`. */
+  readonly client?: ApiClient | undefined;
+  /** This replica's name in the election, unique to each process. Default: `HOSTNAME_PID_RANDOM`. */
+  readonly identity?: string | undefined;
+  /** Seconds after a leader's crash until another replica takes over. Default: 15. */
+  readonly leaseTtlSeconds?: number | undefined;
+  /** The `source.component` of Events. Default: `name`. */
+  readonly eventSource?: string | undefined;
+  /** The address of the health and metrics endpoints, or false for none. */
+  readonly endpoints?: EndpointAddress | false | undefined;
+  /** Stops the controller. Default: the first SIGINT or SIGTERM stops it. */
+  readonly signal?: AbortSignal | undefined;
+  /** Default: JSON lines on stderr, from the level `info`. */
+  readonly logger?: LogSink | undefined;
+  readonly clock?: Clock | undefined;
+}
+
+/** Replaces `kind` and `reconcile` in a controller that needs several queues, indexes, selectors or timers. */
+export interface SetupOptions {
+  readonly setup: ControllerSetup;
+}
+
+const objectName = /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/;
+
+/**
+ * Runs a controller until it is stopped. Any number of replicas may run; the one that wins the election reconciles. On Flotilla the
+ * election is fenced, so the writes of a deposed leader fail. On any other Kubernetes it uses a plain Lease, as client-go does.
+ *
+ * The promise resolves after a clean shutdown: running reconciles have returned, pending Events are written, and the lease is released.
+ * It rejects at once if there are no credentials, or if the API server is unreachable or rejects them. Later outages are retried.
+ */
+export async function runController<T extends KubeObject, Watched extends readonly KubeObject[] = []>(
+  options: ControllerOptions & (ReconcilerOptions<T, Watched> | SetupOptions),
+): Promise<void> {
+  const { name, endpoints = {}, leaseTtlSeconds: ttlSeconds = 15, eventSource = name, clock = systemClock } = options;
+  if (!objectName.test(name)) {
+    const rule = "lower-case letters, digits, '-' and '.'";
+    throw new OperatingError('INVALID_OPTIONS', `the name of a controller consists of ${rule}, not "${name}"`);
+  }
+  const { identity = `${hostname()}_${process.pid}_${randomBytes(3).toString('hex')}` } = options;
+  const logger = loggerOver(options.logger ?? createLogger({ component: name, level: 'info' }));
+  const setup = 'setup' in options ? options.setup : reconcilerSetup(options);
+  const metrics = endpoints === false ? undefined : new Metrics();
+  const queueMetrics = metrics && workQueueMetrics(metrics);
+  const cleanups: (() => void | Promise<void>)[] = [];
+  const signal = options.signal ?? terminationSignal(cleanups);
+  let state: ReplicaState = 'standby';
+
+  const onStartedLeading = async (leader: LeaderTerm): Promise<void> => {
+    state = 'syncing';
+    const onSynced = (): void => void (state = 'leading');
+    try {
+      await runTerm(leader, { setup, eventSource, clock, logger, queueMetrics, onSynced, shutdown: signal });
+    } finally {
+      state = 'standby';
+    }
+  };
+
+  try {
+    const client = options.client ?? (await openClient(name, metrics));
+    if (!options.client) {
+      cleanups.push(() => client.close());
+      // The elector retries for ever, so a wrong address, credential or role would otherwise look like a standby.
+      await unlessNotFound(client.resource(leases).get({ namespace: 'kube-system', name }, { signal }));
+    }
+    if (metrics) {
+      const server = await serveEndpoints({ ...endpoints, name, metrics, state: () => state, logger });
+      cleanups.push(() => server.close());
+    }
+    logger.info('waiting to lead', { election: name, identity });
+    await createLeaderElector({ client, name, identity, ttlSeconds, onStartedLeading, clock, logger }).run(signal);
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    for (const cleanup of cleanups.toReversed()) await cleanup();
+  }
+}
+
+/** Runs a controller as a component of a larger process, which has its own signal handlers and endpoints. */
+export function startController(options: Omit<ControllerOptions, 'signal' | 'endpoints'> & SetupOptions): Running {
+  const group = createTaskGroup();
+  group.run(`controller ${options.name}`, (signal) => runController({ ...options, endpoints: false, signal }));
+  return { stopped: group.stopped, close: () => group.close() };
+}
+
+async function openClient(name: string, metrics: Metrics | undefined): Promise<ApiClient> {
+  const credentials = await findCredentials();
+  const onCall = metrics && clientMetrics(metrics, credentials.server);
+  return createApiClient({ ...credentials, transport: 'auto', fieldManager: name, onCall });
+}
+
+/** Returns a signal that the first SIGINT or SIGTERM aborts. A second one has its default effect, and ends the process. */
+function terminationSignal(cleanups: (() => void)[]): AbortSignal {
+  const terminated = new AbortController();
+  const stopListening = (): void => void process.off('SIGINT', terminate).off('SIGTERM', terminate);
+  const terminate = (): void => {
+    stopListening();
+    terminated.abort();
+  };
+  process.on('SIGINT', terminate).on('SIGTERM', terminate);
+  cleanups.push(stopListening);
+  return terminated.signal;
+}
