@@ -15,10 +15,10 @@ import {
   type ApiClient,
   type ObjectName,
   type ResourceType,
-  createInformer,
   createMemoryServer,
   unlessNotFound,
 } from '@flotilla/api-client';
+import { type ControllerTerm, runTerm } from '@flotilla/api-client/controller';
 import { type TaskGroup, createManualClock, createTaskGroup, silentLogger as logger } from '@flotilla/base';
 import { definitions, lostTaint, managedClusters } from '@flotilla/multicluster';
 import {
@@ -26,8 +26,8 @@ import {
   feedOf,
   manifestOf,
   manifests,
-  runAppsHub,
   runDeployer,
+  setUpAppsHub,
   subscriptions,
 } from '@flotilla/multicluster/apps';
 import type { Test } from 'tap';
@@ -94,11 +94,10 @@ export async function startFleet(t: Test) {
     t.teardown(() => group.close());
     return { start, stop: () => group.close() };
   };
-  const hub = restartable((group) => {
-    const clusters = createInformer(parent, managedClusters, { clock });
-    clusters.start(group);
-    return runAppsHub({ client: parent, clusters, clock, logger, signal: group.signal });
-  });
+  const setup = (term: ControllerTerm): void => setUpAppsHub(term, term.informer(managedClusters));
+  const hub = restartable(({ signal }) =>
+    runTerm({ client: parent, signal }, { setup, eventSource: 'multicluster-hub', clock, logger }),
+  );
 
   async function addChild(name: string) {
     const at = { namespace: `clusternet-${name}`, name, labels: { name } };

@@ -1,15 +1,8 @@
 /** The leader's informers, and the latest usage of all pods. */
-import { type KubeObject, type Pod, limitRanges, nodes, podMetrics, pods } from '@flotilla/api';
-import {
-  type ApiClient,
-  type EventRecorder,
-  type InformerOptions,
-  type ResourceType,
-  createInformer,
-  keyOf,
-  withoutManagedFields,
-} from '@flotilla/api-client';
-import type { Clock, Logger } from '@flotilla/base';
+import { type Pod, limitRanges, nodes, podMetrics, pods } from '@flotilla/api';
+import { type ApiClient, type EventRecorder, keyOf } from '@flotilla/api-client';
+import type { ControllerTerm } from '@flotilla/api-client/controller';
+import type { Clock } from '@flotilla/base';
 import { type PerResource, amountsIn } from '../resources.ts';
 import { targetOf, targetsOf, verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
 
@@ -27,14 +20,16 @@ export interface Dependencies {
   usageOf(pod: Pod): ReadonlyMap<string, PerResource> | undefined;
 }
 
-export function createCaches(client: ApiClient, common: { readonly clock: Clock; readonly logger: Logger }) {
-  const informer = <T extends KubeObject>(type: ResourceType<T>, indexers: InformerOptions<T>['indexers'] = {}) =>
-    createInformer(client, type, { ...common, transform: withoutManagedFields, indexers });
+export function createCaches(term: ControllerTerm) {
   return {
-    autoscalers: informer(verticalPodAutoscalers, { [byTarget]: (autoscaler) => [targetOf(autoscaler)] }),
-    pods: informer(pods, { [byTarget]: targetsOf, [byNode]: ({ spec }) => (spec.nodeName ? [spec.nodeName] : []) }),
-    nodes: informer(nodes),
-    limitRanges: informer(limitRanges),
+    autoscalers: term.informer(verticalPodAutoscalers, {
+      indexers: { [byTarget]: (autoscaler) => [targetOf(autoscaler)] },
+    }),
+    pods: term.informer(pods, {
+      indexers: { [byTarget]: targetsOf, [byNode]: ({ spec }) => (spec.nodeName ? [spec.nodeName] : []) },
+    }),
+    nodes: term.informer(nodes),
+    limitRanges: term.informer(limitRanges),
   };
 }
 

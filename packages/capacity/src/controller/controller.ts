@@ -1,24 +1,8 @@
 /** The controller of the add-on. Several may run; one leads, and its writes carry the fence of its term. */
 import type { KubeObject, Pod } from '@flotilla/api';
-import {
-  type ApiClient,
-  type LeaderTerm,
-  createEventRecorder,
-  createLeaderElector,
-  createWorkQueue,
-  keyOf,
-  runWorkers,
-} from '@flotilla/api-client';
-import {
-  type Clock,
-  type Logger,
-  type Running,
-  createTaskGroup,
-  messageOf,
-  silentLogger,
-  sleep,
-  systemClock,
-} from '@flotilla/base';
+import { type ApiClient, keyOf } from '@flotilla/api-client';
+import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
+import { type Clock, type Logger, type Running, messageOf, silentLogger, sleep } from '@flotilla/base';
 import { type PerResource, amountsIn, perResource } from '../resources.ts';
 import { targetsOf } from '../right-sizing/autoscaler.ts';
 import { oomKilledAtMs } from '../right-sizing/recommender.ts';
@@ -42,34 +26,25 @@ export interface CapacityControllerOptions {
 const roundMs = 15_000;
 
 export function startCapacityController(options: CapacityControllerOptions): Running {
-  const { client, identity, leaseTtlSeconds: ttlSeconds = 15, logger = silentLogger, clock = systemClock } = options;
-  const group = createTaskGroup();
-  const onStartedLeading = (term: LeaderTerm) => lead(term, { clock, logger });
-  const elector = createLeaderElector({
-    client,
+  return startController({
+    logger: silentLogger,
+    ...options,
     name: electionName,
-    identity,
-    ttlSeconds,
-    onStartedLeading,
-    clock,
-    logger,
+    eventSource: 'capacity-controller',
+    setup,
   });
-  group.run('capacity controller', (signal) => elector.run(signal));
-  return { stopped: group.stopped, close: () => group.close() };
 }
 
-async function lead(
-  { client, signal }: LeaderTerm,
-  { clock, logger }: { clock: Clock; logger: Logger },
-): Promise<void> {
-  const group = createTaskGroup();
-  const caches = createCaches(client, { clock, logger });
-  const recorder = createEventRecorder({ client, component: 'capacity-controller', clock, logger });
-  // Two queues, so that no number of autoscalers can delay an eviction.
-  const [autoscalerQueue, nodeQueue] = [createWorkQueue({ clock }), createWorkQueue({ clock })];
+async function setup(term: ControllerTerm): Promise<void> {
+  const { client, recorder, clock, logger, signal } = term;
+  const caches = createCaches(term);
   let usage: Usage = new Map();
   let largestNode: PerResource = { cpu: 0, memory: 0 };
   const dependencies = { client, caches, recorder, clock, usageOf: (pod: Pod) => usage.get(keyOf(pod)) };
+  // Two queues, so that no number of autoscalers can delay an eviction.
+  const nodeQueue = term.queue({ name: 'nodes', workers: 4, reconcile: reclaimer(dependencies) });
+  const rightSize = rightSizer(dependencies, () => largestNode);
+  const autoscalerQueue = term.queue({ name: 'autoscalers', workers: 4, reconcile: rightSize });
 
   const enqueue = (autoscaler: KubeObject): void => autoscalerQueue.add(keyOf(autoscaler));
   caches.autoscalers.onChange({
@@ -95,27 +70,11 @@ async function lead(
     for (const node of caches.nodes.list()) nodeQueue.add(keyOf(node));
     caches.autoscalers.list().forEach(enqueue);
   };
-  const keepRounds = async (): Promise<void> => {
-    for (await sleep(clock, roundMs, group.signal); !group.signal.aborted; await sleep(clock, roundMs, group.signal))
-      await startRound();
-  };
 
-  try {
-    for (const informer of Object.values(caches)) informer.start(group);
-    await Promise.all(Object.values(caches).map((informer) => informer.waitForSync(signal)));
-    await startRound();
-    group.run('rounds', keepRounds);
-    await Promise.all([
-      runWorkers(nodeQueue, { workers: 4, reconcile: reclaimer(dependencies), signal, logger }),
-      runWorkers(autoscalerQueue, {
-        workers: 4,
-        reconcile: rightSizer(dependencies, () => largestNode),
-        signal,
-        logger,
-      }),
-    ]);
-  } finally {
-    for (const part of [autoscalerQueue, nodeQueue, recorder]) part.close();
-    await group.close();
-  }
+  // The workers need the usage and the node sizes of a first round.
+  await term.waitForSync();
+  await startRound();
+  term.tasks.run('rounds', async () => {
+    for (await sleep(clock, roundMs, signal); !signal.aborted; await sleep(clock, roundMs, signal)) await startRound();
+  });
 }

@@ -13,16 +13,14 @@ import {
   services,
 } from '@flotilla/api';
 import {
-  type ApiClient,
   type Informer,
   type InformerOptions,
   type ResourceType,
-  createInformer,
   keyOf,
   nameKey,
   withoutManagedFields,
 } from '@flotilla/api-client';
-import type { Clock, Logger } from '@flotilla/base';
+import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { managerLabel } from '../plan/placement.ts';
 import type { PlanInput } from '../plan/plan.ts';
 import type { LocalHost } from '../plan/subject.ts';
@@ -45,23 +43,21 @@ export function balancedPorts({ spec }: Service): readonly string[] {
   return spec.type === 'LoadBalancer' ? (spec.ports ?? []).map(({ port, protocol }) => `${port}/${protocol}`) : [];
 }
 
-export function createCaches(client: ApiClient, common: { readonly clock: Clock; readonly logger: Logger }) {
-  const informer = <T extends KubeObject>(type: ResourceType<T>, options: InformerOptions<T> = {}): Informer<T> =>
-    createInformer(client, type, { ...common, transform: withoutManagedFields, ...options });
+export function createCaches(term: ControllerTerm) {
   const parts = <T extends KubeObject>(
     type: ResourceType<T>,
     indexers: InformerOptions<T>['indexers'] = {},
   ): Informer<T> =>
-    informer(type, {
+    term.informer(type, {
       labelSelector: serviceLabel,
       indexers: { ...indexers, [byService]: (object) => [serviceKeyOf(object)] },
     });
   const dependenciesOf = ({ metadata: { namespace }, spec }: StackService): readonly string[] =>
     (spec.dependsOn ?? []).map(({ service }) => nameKey({ namespace, name: service }));
   return {
-    stackServices: informer(stackServices, { indexers: { [byDependency]: dependenciesOf } }),
-    nodes: informer(nodes, { transform: (node) => ({ ...withoutManagedFields(node), status: undefined }) }),
-    events: informer(events, {
+    stackServices: term.informer(stackServices, { indexers: { [byDependency]: dependenciesOf } }),
+    nodes: term.informer(nodes, { transform: (node) => ({ ...withoutManagedFields(node), status: undefined }) }),
+    events: term.informer(events, {
       fieldSelector: 'reason=FailedCreate',
       indexers: { [byObject]: ({ involvedObject }) => [involvedObject.uid ?? ''] },
     }),

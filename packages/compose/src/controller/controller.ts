@@ -1,17 +1,8 @@
 /** The controller of StackServices. Several may run; one leads, and its writes carry the fence of its term. */
 import { type KubeObject, type Node, type Service, deepEqual } from '@flotilla/api';
-import {
-  type ApiClient,
-  type Informer,
-  type LeaderTerm,
-  type WorkQueue,
-  createLeaderElector,
-  createWorkQueue,
-  keyOf,
-  nameKey,
-  runWorkers,
-} from '@flotilla/api-client';
-import { type Clock, type Logger, type Running, createTaskGroup, silentLogger, systemClock } from '@flotilla/base';
+import { type ApiClient, type Informer, type WorkQueue, keyOf, nameKey } from '@flotilla/api-client';
+import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
+import { type Clock, type Logger, type Running, silentLogger } from '@flotilla/base';
 import type { LocalHost } from '../plan/subject.ts';
 import { type Caches, balancedPorts, byDependency, byPort, createCaches, serviceKeyOf } from './caches.ts';
 import { electionName } from './installation.ts';
@@ -30,47 +21,13 @@ export interface ComposeControllerOptions {
   readonly clock?: Clock;
 }
 
-export function startComposeController(options: ComposeControllerOptions): Running {
-  const {
-    client,
-    identity,
-    host,
-    leaseTtlSeconds: ttlSeconds = 15,
-    logger = silentLogger,
-    clock = systemClock,
-  } = options;
-
-  // Only the leader has caches. They are listed after its election, so they show all that earlier leaders wrote.
-  const lead = async (term: LeaderTerm): Promise<void> => {
-    const group = createTaskGroup();
-    const queue = createWorkQueue({ clock });
-    const caches = createCaches(client, { clock, logger });
-    const { owned, ...others } = caches;
-    const informers = [...Object.values(owned), ...Object.values(others)];
-    enqueueOnChanges(caches, queue);
-    try {
-      for (const informer of informers) informer.start(group);
-      await Promise.all(informers.map((informer) => informer.waitForSync(term.signal)));
-      const reconcile = reconciler({ client: term.client, caches, host, clock });
-      await runWorkers(queue, { workers: 4, reconcile, signal: term.signal, logger });
-    } finally {
-      queue.close();
-      await group.close();
-    }
+export function startComposeController({ host, ...options }: ComposeControllerOptions): Running {
+  const setup = (term: ControllerTerm): void => {
+    const caches = createCaches(term);
+    const reconcile = reconciler({ client: term.client, caches, host, clock: term.clock });
+    enqueueOnChanges(caches, term.queue({ name: 'stackservices', workers: 4, reconcile }));
   };
-
-  const group = createTaskGroup();
-  const elector = createLeaderElector({
-    client,
-    name: electionName,
-    identity,
-    ttlSeconds,
-    onStartedLeading: lead,
-    clock,
-    logger,
-  });
-  group.run('compose controller', (signal) => elector.run(signal));
-  return { stopped: group.stopped, close: () => group.close() };
+  return startController({ logger: silentLogger, ...options, name: electionName, setup });
 }
 
 function enqueueOnChanges(caches: Caches, queue: WorkQueue): void {

@@ -1,6 +1,6 @@
 /** Deploying to many clusters: the kinds of `apps.clusternet.io`, the shadow API, the hub's controller and the agent's deployer. */
 export { removeDeployedWork, runDeployer } from './deployer/deployer.ts';
-export { runAppsHub } from './hub/controller.ts';
+export { setUpAppsHub } from './hub/controller.ts';
 export { appsDefinitions } from './kinds/definitions.ts';
 export { feedOf } from './kinds/feed.ts';
 export {

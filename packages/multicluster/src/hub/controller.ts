@@ -1,18 +1,13 @@
 /** The parent's controller. Several may run; one leads, and its writes carry the fence of its term. */
-import {
-  type ApiClient,
-  type LeaderTerm,
-  createInformer,
-  createLeaderElector,
-  withoutManagedFields,
-} from '@flotilla/api-client';
-import { type Clock, type Logger, type Running, createTaskGroup, silentLogger, systemClock } from '@flotilla/base';
-import { runAppsHub } from '../apps/index.ts';
-import { managedClusters, registrationRequests } from '../clusters/kinds.ts';
+import type { ApiClient } from '@flotilla/api-client';
+import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
+import { type Clock, type Logger, type Running, silentLogger } from '@flotilla/base';
+import { setUpAppsHub } from '../apps/index.ts';
+import { managedClusters } from '../clusters/kinds.ts';
 import { electionName } from './installation.ts';
-import { runLivenessMonitor } from './liveness.ts';
+import { setUpLivenessMonitor } from './liveness.ts';
 import { followHubs } from './presence.ts';
-import { runRegistrar } from './registrar.ts';
+import { setUpRegistrar } from './registrar.ts';
 
 export interface ParentControllerOptions {
   /** The caller owns the client, and must close it. */
@@ -26,38 +21,19 @@ export interface ParentControllerOptions {
 }
 
 export function startParentController(options: ParentControllerOptions): Running {
-  const { client, identity, leaseTtlSeconds: ttlSeconds = 15, logger = silentLogger, clock = systemClock } = options;
-  const group = createTaskGroup();
-  const onStartedLeading = (term: LeaderTerm) => lead(term, { clock, logger });
-  const elector = createLeaderElector({
-    client,
+  return startController({
+    logger: silentLogger,
+    ...options,
     name: electionName,
-    identity,
-    ttlSeconds,
-    onStartedLeading,
-    clock,
-    logger,
+    eventSource: 'multicluster-hub',
+    setup,
   });
-  group.run('multicluster controller', (signal) => elector.run(signal));
-  return group;
 }
 
-async function lead(term: LeaderTerm, common: { readonly clock: Clock; readonly logger: Logger }): Promise<void> {
-  const { client } = term;
-  const group = createTaskGroup();
-  const signal = AbortSignal.any([term.signal, group.signal]);
-  const clusters = createInformer(client, managedClusters, { ...common, transform: withoutManagedFields });
-  const requests = createInformer(client, registrationRequests, common);
-  let parts: readonly Promise<void>[] = [];
-  try {
-    const hubs = followHubs(client, { ...common, group });
-    for (const informer of [clusters, requests]) informer.start(group);
-    await Promise.all([clusters.waitForSync(signal), requests.waitForSync(signal)]);
-    const context = { ...common, client, clusters, signal };
-    parts = [runRegistrar(context, requests), runLivenessMonitor(context, hubs), runAppsHub(context)];
-    // The first part that ends, as by a lost fence, ends the others.
-    await Promise.race([...parts, group.stopped]);
-  } finally {
-    await Promise.allSettled([group.close(), ...parts]);
-  }
+function setup(term: ControllerTerm): void {
+  const { client, tasks, clock, logger } = term;
+  const clusters = term.informer(managedClusters);
+  setUpRegistrar(term, clusters);
+  setUpLivenessMonitor(term, clusters, followHubs(client, { group: tasks, clock, logger }));
+  setUpAppsHub(term, clusters);
 }

@@ -3,8 +3,8 @@
  * period follows. Silence is counted in this leader's ticks, so the time in which the parent was down or paused does not count.
  */
 import { timestamp } from '@flotilla/api';
-import { type ApiClient, type Informer, createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
-import type { Clock, Logger } from '@flotilla/base';
+import { type Informer, keyOf } from '@flotilla/api-client';
+import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { type ManagedCluster, isLost, lostTaint, managedClusters, readyConditionOf } from '../clusters/kinds.ts';
 import type { Hubs } from './presence.ts';
 
@@ -37,19 +37,8 @@ function changesOf(cluster: ManagedCluster, { ticks, ticksAlone }: Silence) {
   };
 }
 
-export interface LeaderContext {
-  readonly client: ApiClient;
-  readonly clusters: Informer<ManagedCluster>;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly signal: AbortSignal;
-}
-
-export async function runLivenessMonitor(
-  { client, clusters, clock, logger, signal }: LeaderContext,
-  hubs: Hubs,
-): Promise<void> {
-  const queue = createWorkQueue({ clock });
+export function setUpLivenessMonitor(term: ControllerTerm, clusters: Informer<ManagedCluster>, hubs: Hubs): void {
+  const { client, clock, logger, signal } = term;
   let silences = new Map<string, Silence>();
   const timer = clock.every(tickMs, () => {
     const [alive, all, before] = [hubs.alive(), clusters.list(), silences];
@@ -84,10 +73,6 @@ export async function runLivenessMonitor(
     const conditions = [{ type: 'Ready', ...condition, lastTransitionTime: timestamp(clock.wallMs()) }];
     await patch({ status: { conditions } }, 'status');
   };
-  try {
-    await runWorkers(queue, { workers: 8, reconcile, signal, logger });
-  } finally {
-    timer.cancel();
-    queue.close();
-  }
+  const queue = term.queue({ name: 'liveness', workers: 8, reconcile });
+  signal.addEventListener('abort', () => timer.cancel(), { once: true });
 }

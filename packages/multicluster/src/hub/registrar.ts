@@ -12,37 +12,24 @@ import {
   secrets,
   serviceAccounts,
 } from '@flotilla/api';
-import {
-  type ApiClient,
-  type Informer,
-  createWorkQueue,
-  isAlreadyExists,
-  revisionOf,
-  runWorkers,
-  unlessNotFound,
-} from '@flotilla/api-client';
+import { type ApiClient, type Informer, isAlreadyExists, revisionOf, unlessNotFound } from '@flotilla/api-client';
+import type { ControllerTerm } from '@flotilla/api-client/controller';
 import {
   type ClusterRegistrationRequest as Request,
+  type ManagedCluster,
   clusterLabels,
   managedClusters,
   registrationRequests,
 } from '../clusters/kinds.ts';
 import { childRole, childrenNamespace, requestName, secretHashAnnotation } from '../clusters/names.ts';
 import type { CustomType } from '../clusters/schema.ts';
-import type { LeaderContext } from './liveness.ts';
 
 /** One hub's Lease must be able to list them all. */
 const maxChildren = 2_000;
 
-export async function runRegistrar(context: LeaderContext, requests: Informer<Request>): Promise<void> {
-  const { client, clusters, clock, logger, signal } = context;
-  const queue = createWorkQueue({ clock });
-  requests.onChange({ added: ({ metadata }) => queue.add(metadata.name) });
-  clusters.onChange({
-    updated: (_, cluster) => void (isTerminating(cluster) && queue.add(requestName(cluster.spec.clusterId))),
-    deleted: ({ spec }) => queue.add(requestName(spec.clusterId)),
-  });
-
+export function setUpRegistrar(term: ControllerTerm, clusters: Informer<ManagedCluster>): void {
+  const { client, logger, signal } = term;
+  const requests = term.informer(registrationRequests);
   const reconcile = async (key: string): Promise<void> => {
     const request = requests.get(key);
     if (!request || request.status?.result === 'Denied') return;
@@ -61,7 +48,13 @@ export async function runRegistrar(context: LeaderContext, requests: Informer<Re
     logger.info('a cluster asked to join', { cluster: request.spec.clusterName, ...status });
     await requests.waitForRevision(revisionOf(written.metadata.resourceVersion), signal);
   };
-  await runWorkers(queue, { workers: 1, reconcile, signal, logger }).finally(() => queue.close());
+
+  const queue = term.queue({ name: 'registrations', workers: 1, reconcile });
+  requests.onChange({ added: ({ metadata }) => queue.add(metadata.name) });
+  clusters.onChange({
+    updated: (_, cluster) => void (isTerminating(cluster) && queue.add(requestName(cluster.spec.clusterId))),
+    deleted: ({ spec }) => queue.add(requestName(spec.clusterId)),
+  });
 }
 
 function namespaceOf({ metadata, spec }: Request): string {

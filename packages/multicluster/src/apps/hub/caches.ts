@@ -1,16 +1,7 @@
 /** The hub's informers, and their views for one Subscription. */
 import type { KubeObject } from '@flotilla/api';
-import {
-  type ApiClient,
-  type Informer,
-  type InformerOptions,
-  type ResourceType,
-  createInformer,
-  nameKey,
-  nameOfKey,
-  withoutManagedFields,
-} from '@flotilla/api-client';
-import type { Clock, Logger } from '@flotilla/base';
+import { type Informer, nameKey, nameOfKey, withoutManagedFields } from '@flotilla/api-client';
+import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { type ManagedCluster, isLost } from '../../clusters/kinds.ts';
 import { type Feed, derivedName, digestOf, feedId, feedOf, isChart } from '../kinds/feed.ts';
 import {
@@ -51,9 +42,7 @@ export const baseName = (key: string): string => derivedName(key.slice(key.index
 
 export type Caches = ReturnType<typeof createCaches>;
 
-export function createCaches(client: ApiClient, dependencies: { readonly clock: Clock; readonly logger: Logger }) {
-  const informer = <T extends KubeObject>(type: ResourceType<T>, options: InformerOptions<T>) =>
-    createInformer(client, type, { ...dependencies, transform: withoutManagedFields, ...options });
+export function createCaches(term: ControllerTerm) {
   const tenant = (object: KubeObject) => ownersOf(object).map((key) => nameOfKey(key).namespace ?? '');
   const owned = { indexers: { owner: ownersOf, tenant } };
   const overriding = {
@@ -65,18 +54,18 @@ export function createCaches(client: ApiClient, dependencies: { readonly clock: 
     return { ...withoutManagedFields(release), spec };
   };
   return {
-    subscriptions: informer(subscriptions, { indexers: { feed: ({ spec }) => spec.feeds.map(feedId) } }),
-    manifests: informer(manifests, {
+    subscriptions: term.informer(subscriptions, { indexers: { feed: ({ spec }) => spec.feeds.map(feedId) } }),
+    manifests: term.informer(manifests, {
       namespace: reservedNamespace,
       indexers: { feed: ({ template }) => [feedId(feedOf(template))] },
       transform: (manifest) => ({ ...withoutManagedFields(manifest), template: portable(manifest.template) }),
     }),
-    charts: informer(helmCharts, {}),
-    localizations: informer(localizations, overriding),
-    globalizations: informer(globalizations, overriding),
-    bases: informer(bases, owned),
-    descriptions: informer<Release>(descriptions, { ...owned, transform: withoutContent }),
-    helmReleases: informer<Release>(helmReleases, { ...owned, transform: withoutContent }),
+    charts: term.informer(helmCharts),
+    localizations: term.informer(localizations, overriding),
+    globalizations: term.informer(globalizations, overriding),
+    bases: term.informer(bases, owned),
+    descriptions: term.informer<Release>(descriptions, { ...owned, transform: withoutContent }),
+    helmReleases: term.informer<Release>(helmReleases, { ...owned, transform: withoutContent }),
   };
 }
 

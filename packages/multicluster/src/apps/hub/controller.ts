@@ -2,28 +2,14 @@
  * The parent's side of deploying, for one term of the leader. Namespaces share it fairly: each has one pass running at most, so any
  * number of Subscriptions delays only those beside them. However often a child reports, it causes a few passes a second.
  */
-import { once } from 'node:events';
 import { type KubeObject, deepEqual } from '@flotilla/api';
-import {
-  type Informer,
-  type Reconcile,
-  createEventRecorder,
-  createWorkQueue,
-  isLeaderFenced,
-  keyOf,
-  nameOfKey,
-  runWorkers,
-} from '@flotilla/api-client';
-import { type Clock, type Logger, createTaskGroup, sleep } from '@flotilla/base';
+import { type Informer, type Reconcile, keyOf, nameOfKey } from '@flotilla/api-client';
+import type { ControllerTerm } from '@flotilla/api-client/controller';
+import { type Clock, sleep } from '@flotilla/base';
 import type { ManagedCluster } from '../../clusters/kinds.ts';
 import { type Feed, feedId, feedOf } from '../kinds/feed.ts';
 import { createCaches, ownersOf } from './caches.ts';
-import { type HubDependencies, subscriptionReconciler } from './reconcile.ts';
-
-export interface AppsHubOptions extends Pick<HubDependencies, 'client' | 'clusters' | 'clock'> {
-  readonly logger: Logger;
-  readonly signal: AbortSignal;
-}
+import { subscriptionReconciler } from './reconcile.ts';
 
 /** Lets the other caches catch up, so that an override that was written before a template is seen with it. */
 const changeDelayMs = 20;
@@ -31,13 +17,12 @@ const reportDelayMs = 250;
 /** A pass takes time in proportion to the releases of its Subscription, so large ones take reports in less often. */
 const reportDelayPerReleaseMs = 0.2;
 
-/** Runs until the signal is aborted. The caller starts `clusters`. */
-export async function runAppsHub({ client, clusters, clock, logger, signal }: AppsHubOptions): Promise<void> {
-  const group = createTaskGroup();
-  const caches = createCaches(client, { clock, logger });
-  const recorder = createEventRecorder({ client, component: 'multicluster-hub', clock, logger });
-  const queue = createWorkQueue({ clock, backoff: { initialMs: 100, maxMs: 30_000 } });
+export function setUpAppsHub(term: ControllerTerm, clusters: Informer<ManagedCluster>): void {
+  const { client, recorder, clock } = term;
+  const caches = createCaches(term);
   const reconcile = onePerNamespace(subscriptionReconciler({ client, caches, clusters, recorder, clock }), clock);
+  const backoff = { initialMs: 100, maxMs: 30_000 };
+  const queue = term.queue({ name: 'subscriptions', workers: Infinity, reconcile, backoff });
 
   const enqueue = (subscription: KubeObject): void => queue.addAfter(keyOf(subscription), changeDelayMs);
   const enqueueFeed = (feed: Feed): void => caches.subscriptions.byIndex('feed', feedId(feed)).forEach(enqueue);
@@ -58,27 +43,11 @@ export async function runAppsHub({ client, clusters, clock, logger, signal }: Ap
   follow(caches.bases, enqueueOwner);
   follow(caches.descriptions, enqueueOwner);
   follow(caches.helmReleases, enqueueOwner);
-  const unfollow = follow<ManagedCluster>(
+  follow<ManagedCluster>(
     clusters,
     () => caches.subscriptions.list().forEach(enqueue),
     ({ metadata, spec }) => [metadata.labels, metadata.deletionTimestamp, spec],
   );
-
-  try {
-    for (const informer of Object.values(caches)) informer.start(group);
-    group.run('subscriptions', async (stop) => {
-      await Promise.all([clusters, ...Object.values(caches)].map((informer) => informer.waitForSync(stop)));
-      await runWorkers(queue, { workers: Infinity, reconcile, signal: stop, logger });
-    });
-    if (!signal.aborted) await Promise.race([group.stopped, once(signal, 'abort')]);
-  } catch (error) {
-    // The elector ends the term on a lost fence, and must see it unwrapped.
-    throw error instanceof Error && isLeaderFenced(error.cause) ? error.cause : error;
-  } finally {
-    unfollow();
-    await group.close();
-    for (const part of [queue, recorder]) part.close();
-  }
 }
 
 /** Calls `changed` with the old and the new object, if they differ in what `matters`. */
@@ -86,8 +55,8 @@ function follow<T extends KubeObject>(
   informer: Informer<T>,
   changed: (object: T) => void,
   matters?: (object: T) => unknown,
-): () => void {
-  return informer.onChange({
+): void {
+  informer.onChange({
     added: changed,
     deleted: changed,
     updated(old, object) {
