@@ -154,12 +154,13 @@ t.test('down is content with a supervisor that ends just before it is asked to',
   const { base, state } = prepared(t);
   const supervisor = spawn('sleep', ['600']);
   const pid = supervisor.pid ?? 0;
-  writeFileSync(state.running, JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid) }));
+  writeFileSync(state.running, JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid), kubeconfig: state.kubeconfig }));
   t.capture(process, 'kill', () => {
     supervisor.kill();
     throw Object.assign(new Error('kill ESRCH'), { code: 'ESRCH' });
   });
-  t.equal(await runDown({ stateDir: base }, systemClock), 'mine');
+  const podWait = { clock: systemClock, report: t.fail, kill: new AbortController().signal };
+  t.equal(await runDown({ stateDir: base }, podWait), 'mine');
 });
 
 t.test('of the files in $KUBECONFIG, the first with a current context counts', async (t) => {

@@ -307,7 +307,8 @@ void t.test('Ctrl-C stops everything, pods that do not listen too, and also whil
   const place = freshPlace(t);
   place.write('test.yaml', config('separate'));
   place.write('stubborn.json', stubbornPod(place.directory));
-  for (const args of [['--apply', 'stubborn.json'], []]) {
+  // The start that is interrupted comes first, so that it has no pod to wait for.
+  for (const args of [[], ['--apply', 'stubborn.json']]) {
     const supervisor = supervise(t, place, ...args);
     await supervisor.printed(' is ready');
     if (args.length > 0) {
@@ -315,6 +316,11 @@ void t.test('Ctrl-C stops everything, pods that do not listen too, and also whil
     }
     supervisor.process.kill('SIGINT');
     supervisor.process.kill('SIGINT');
+    if (args.length > 0) {
+      // Two signals at the same moment are one Ctrl-C.
+      await supervisor.printed('press Ctrl-C again');
+      supervisor.process.kill('SIGINT');
+    }
     t.same(await supervisor.ended, [0, null]);
     t.same(processesOf(place.directory), []);
   }

@@ -20,6 +20,7 @@ export {
   schedulerConfigFileOf,
   shippedConfig,
 } from './package-files.ts';
+export { type PodWait, nodeDirectories, openPodShutdown } from './node/pod-shutdown.ts';
 export { type CertificateSpec, certificateFiles, ensureClusterCertificates } from './pki/cluster-certificates.ts';
 export { writeKubeconfig } from './pki/credentials.ts';
 export {

@@ -39,7 +39,8 @@ import { createImageGc, defaultImageGcLimits, type ImageGcLimits } from './node/
 import { describeNode, type NodeSettings } from './node/node-description.ts';
 import { keepNodeLease } from './node/node-lease.ts';
 import { createNodeStatusUpdater, type NodeStatusUpdater } from './node/node-status.ts';
-import { createNodeShutdown, type ShutdownPeriod } from './node/shutdown.ts';
+import { createNodeShutdown, type ShutdownPeriod } from './shutdown/node-shutdown.ts';
+import type { PodStopper } from './shutdown/stop-pods.ts';
 import { createPodManager, type PodManager } from './pod-manager.ts';
 import { podEventRecorder } from './pod/pod-events.ts';
 import { identityOf } from './pod/pod-identity.ts';
@@ -112,9 +113,9 @@ export interface KubeletOptions {
   readonly reserved?: readonly Reserved[];
   /** Default: 40. */
   readonly nodeLeaseDurationSeconds?: number;
-  /** Graceful node shutdown by priority, with `stopPodsOnClose`. Default: all pods stop at once, within 1.5 s. */
+  /** Time limits by priority for stopping the pods, which then end as Failed. Default: each pod gets its own grace period. */
   readonly shutdownPeriods?: readonly ShutdownPeriod[];
-  /** True: `close` stops all pods. False: they keep running, and the next kubelet adopts them. */
+  /** True: `close` stops the pods that `stopPods` has not stopped, without their grace periods. False: they keep running, and the next kubelet adopts them. */
   readonly stopPodsOnClose: boolean;
   /** Served at `/metrics`. The kubelet adds its own. */
   readonly metrics?: Metrics;
@@ -127,16 +128,13 @@ interface MeteredOptions extends KubeletOptions {
   readonly ownMetrics: KubeletMetrics;
 }
 
-export interface Kubelet extends Running {
+export interface Kubelet extends Running, PodStopper {
   readonly nodeName: string;
   /** Port of the HTTPS server. */
   readonly port: number;
   /** Resolves when the Node is registered and Ready. */
   readonly registered: Promise<void>;
 }
-
-/** The grace period of pods that are stopped by `close`. */
-const closeGraceSeconds = 1.5;
 
 /**
  * Starts the kubelet. Resolves once its server is listening; the node registers as soon as the API server is reachable
@@ -179,11 +177,13 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   const { usage, imageGc, evictions } = manageResources(options, { pods, csi, events, changed, clock });
   const shutdown = createNodeShutdown({
     periods: options.shutdownPeriods ?? [],
-    pods: pods.list,
-    kill: pods.kill,
+    pods,
+    runtime,
+    dataDirectory,
     started: changed,
-    flush: (killed, signal) => Promise.all([nodeStatus.flush(signal), pods.flushStatuses(killed, signal)]),
+    flushNodeStatus: (signal) => nodeStatus.flush(signal),
     clock,
+    logger,
   });
   const server = await startServer(options, { pods, usage, clock });
   const routes = options.podRoutes && createPodRoutes({ ...options.podRoutes, client, changed, clock, logger });
@@ -210,15 +210,14 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
 
   let closing: Promise<void> | undefined;
   const close = async (): Promise<void> => {
-    if (options.stopPodsOnClose) await shutdown.run();
-    await pods.close();
-    await group.close();
-    if (options.stopPodsOnClose) await endAll([() => pods.stopAllPods(closeGraceSeconds), csi.unmountAll]);
+    if (options.stopPodsOnClose) await endAll([shutdown.closeAndStopPods, () => group.close(), csi.unmountAll]);
+    else await endAll([shutdown.closeAndKeepPods, () => group.close()]);
     await routes?.close();
     events.close();
     await server.close();
   };
-  return { nodeName, port: server.port, registered, stopped: group.stopped, close: () => (closing ??= close()) };
+  const { runningPods, stopPods } = shutdown;
+  return { nodeName, port: server.port, registered, runningPods, stopPods, stopped: group.stopped, close: () => (closing ??= close()) };
 }
 
 function withMetrics(options: KubeletOptions): MeteredOptions {

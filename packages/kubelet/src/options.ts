@@ -323,7 +323,7 @@ export const kubeletOptions = {
     kind: 'string',
     default: '0s',
     check: durationProblem,
-    help: 'Total time for pods to terminate with --stop-pods-on-exit; 0s stops them all at once, within 1.5 s',
+    help: 'Total time for pods to terminate with --stop-pods-on-exit, after which they are Failed; with 0s each pod gets its own grace period, and the next kubelet starts it again',
   },
   'shutdown-grace-period-critical-pods': {
     kind: 'string',

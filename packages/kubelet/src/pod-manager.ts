@@ -4,7 +4,7 @@
  */
 import type { Container, Node, Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { messageOf, systemRandomness, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import { endAll, messageOf, systemRandomness, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import type { PodAdmission } from './admission/admission.ts';
 import { portClashes } from './admission/port-clash.ts';
@@ -19,6 +19,7 @@ import { createImagePuller } from './container/image-pull.ts';
 import { createResizer } from './container/resizer.ts';
 import type { SharedImages } from './container/shared-images.ts';
 import type { NodeDescription } from './node/node-description.ts';
+import { stopAllPods } from './shutdown/stop-pods.ts';
 import type { RecordPodEvent } from './pod/pod-events.ts';
 import { hookRunner } from './probe/check.ts';
 import { imageAnnotations } from './pod/docker-annotations.ts';
@@ -35,7 +36,6 @@ import { createPodTokens } from './volume/service-account-tokens.ts';
 import { createContainerSync } from './worker/container-sync.ts';
 import { createPodCleanup } from './worker/pod-cleanup.ts';
 import { createPodDispatcher, type PodDispatcher } from './worker/pod-dispatcher.ts';
-import { stopAllPods } from './worker/pod-termination.ts';
 import { PodWorker, type PodParts, type WorkerHandle } from './worker/pod-worker.ts';
 import { statusGenerator } from './worker/status-generator.ts';
 
@@ -70,8 +70,8 @@ export interface PodManager {
   flushStatuses(pods: readonly Pod[], signal: AbortSignal): Promise<void>;
   /** Stops the workers, not their pods. */
   close(): Promise<void>;
-  /** Stops everything that runs on the node. Call it after `close`. */
-  stopAllPods(graceSeconds: number): Promise<void>;
+  /** Stops everything that runs on the node. Call it after `close`. @param kill aborted to kill what still runs */
+  stopAllPods(specs: readonly Pod[], kill: AbortSignal): Promise<void>;
 }
 
 export function createPodManager(options: PodManagerOptions): PodManager {
@@ -202,12 +202,13 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       await dispatcher.close();
       await configWatches.close();
     },
-    stopAllPods(graceSeconds) {
+    stopAllPods(specs, kill) {
       const freeMemory = (): Promise<void> =>
         directories.freeMemory().catch((error: unknown) => {
           logger.warn('failed to remove memory-backed volumes', { reason: messageOf(error) });
         });
-      return stopAllPods(dispatcher.list(), { runtime, clock, graceSeconds, createStops, freeMemory });
+      // The runtime fails if the cluster namespaces died with a killed `flotilla up`. Free the memory in that case too.
+      return endAll([() => stopAllPods(specs, { runtime, clock, kill, createStops }), freeMemory]);
     },
   };
 }

@@ -36,7 +36,7 @@ await t.test('a named cluster', { skip: whereAllowed.skip || missingTools('kubec
   const node = async (name: string) => JSON.parse(await sh(`kubectl get node ${name} -o json`)) as Node;
   const run = (pod: string, nodeName: string, command: string): Promise<void> =>
     untilPrints(
-      `kubectl run ${pod} --image=none --overrides='${JSON.stringify({ spec: { nodeName } })}' --command -- ${command}`,
+      `kubectl run ${pod} --image=none --overrides='${JSON.stringify({ spec: { nodeName, terminationGracePeriodSeconds: 1 } })}' --command -- ${command}`,
       /created/,
     );
   t.teardown(async () => {

@@ -60,7 +60,8 @@ const container = {
   command: sleeper.split(' '),
   volumeMounts: [{ name: 'fast', mountPath: '/fast' }],
 };
-const pod = { containers: [container], volumes: [{ name: 'fast', emptyDir: { medium: 'Memory' } }] };
+const volumes = [{ name: 'fast', emptyDir: { medium: 'Memory' } }];
+const pod = { containers: [container], volumes, terminationGracePeriodSeconds: 1 };
 const labels = { app: 'box' };
 const spec = { replicas: 2, selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } };
 writeFileSync(

@@ -138,7 +138,7 @@ export interface Cluster {
   etcdctl(...args: string[]): Promise<Output>;
   /** Everything that `flotilla up` printed. */
   readonly printed: () => string;
-  /** Stops in good order, and starts again on the same state. */
+  /** Stops the cluster, and kills the pods that take more than a second to exit. `start` starts it again on the same state. */
   stop(): Promise<number | null>;
   start(): Promise<void>;
 }
@@ -214,7 +214,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   const stop = async (): Promise<number | null> => {
     if (!supervisor || supervisor.exitCode !== null || supervisor.signalCode !== null) return null;
     const ended = once(supervisor, 'exit');
-    supervisor.kill('SIGINT');
+    interruptAndKillPods(supervisor);
     await ended;
     return supervisor.exitCode;
   };
@@ -270,6 +270,14 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
     start,
   });
   return inNamespace('default', []);
+}
+
+/** Sends Ctrl-C to `flotilla up`, and a second one as soon as it prints that it is waiting for pods. */
+export function interruptAndKillPods(supervisor: ChildProcess): void {
+  supervisor.stdout?.on('data', (chunk: Buffer | string) => {
+    if (chunk.includes('press Ctrl-C again')) supervisor.kill('SIGINT');
+  });
+  supervisor.kill('SIGINT');
 }
 
 function storeAccess({ brainEndpoints, storeCredential }: RunningFile): StoreAccess {

@@ -2,7 +2,7 @@
 import { realpathSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
-import { readRunning, removeRegistrations, stateDirectory } from '@flotilla/cluster';
+import { type PodWait, readRunning, removeRegistrations, stateDirectory } from '@flotilla/cluster';
 import { destroyState } from '@flotilla/cluster/maintenance';
 import { pathWord } from '../terminal/hints.ts';
 import { localClusters } from '../terminal/project.ts';
@@ -17,13 +17,13 @@ export interface DestroyOptions {
 }
 
 /** @returns the name of the cluster. @throws OperatingError `NO_CLUSTER`, `AMBIGUOUS_CLUSTER`, `NOT_CONFIRMED`, `STILL_UP` */
-export async function runDestroy(options: DestroyOptions): Promise<string> {
+export async function runDestroy(options: DestroyOptions, createPodWait: () => PodWait): Promise<string> {
   const { stateDir, yes = false } = options;
   const cluster = chooseName(options);
   const state = stateDirectory(cluster, stateDir);
   if (!yes)
     await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`);
-  if (readRunning(state.running)) await runDown({ stateDir, cluster }, systemClock);
+  if (readRunning(state.running)) await runDown({ stateDir, cluster }, createPodWait());
   await removeRegistrations(state).catch((error: unknown) =>
     process.stderr.write(`Warning: a kubeconfig or a service may still name this cluster: ${messageOf(error)}\n`),
   );

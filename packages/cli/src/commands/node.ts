@@ -1,6 +1,7 @@
 /** `flotilla node add`, `stop` and `start`. */
 import { OperatingError, systemClock } from '@flotilla/base';
 import { type LocalNodeContext, addLocalNode, startLocalNode, stopLocalNode } from '@flotilla/cluster/machine';
+import { type TimeoutFlag, createPodWait } from '../terminal/pod-wait.ts';
 import { type ClusterChoice, chooseMachine, chooseRunning, localClusterOfKubeconfig } from './choose-cluster.ts';
 import type { ProgramContext } from './context.ts';
 import { withClient } from './with-client.ts';
@@ -15,13 +16,14 @@ export async function add(name: string | undefined, flags: AddFlags, program: Pr
   program.screen.write(`node ${await inCluster(flags, program, (context) => addLocalNode(node, context))} is Ready\n`);
 }
 
-export async function stop(name: string, choice: ClusterChoice, program: ProgramContext): Promise<void> {
-  await inCluster(choice, program, (context) => stopLocalNode(name, context));
+export async function stop(name: string, flags: ClusterChoice & TimeoutFlag, program: ProgramContext): Promise<void> {
+  await inCluster(flags, program, (context) => stopLocalNode(name, context, createPodWait(flags, program)));
   program.screen.write(`node ${name} is stopped; it becomes NotReady when its lease expires\n`);
 }
 
 export async function start(name: string, choice: ClusterChoice, program: ProgramContext): Promise<void> {
-  await inCluster(choice, program, (context) => startLocalNode(name, context));
+  const report = (text: string): void => program.screen.write(`${text}\n`);
+  await inCluster(choice, program, (context) => startLocalNode(name, context, report));
   program.screen.write(`node ${name} is Ready\n`);
 }
 

@@ -4,6 +4,7 @@ import type { ClusterChoice } from '../commands/choose-cluster.ts';
 import type { ProgramContext } from '../commands/context.ts';
 import type { RemoveFlags } from '../commands/machine.ts';
 import type { AddFlags } from '../commands/node.ts';
+import { type TimeoutFlag, withPodTimeout } from '../terminal/pod-wait.ts';
 import { withChoice } from './cluster-flags.ts';
 
 const load = () => import('../commands/node.ts');
@@ -16,9 +17,9 @@ export function addNodeCommands(program: Command, context: ProgramContext): void
     .option('--label <key=value>', 'label of the node; may be repeated', gather)
     .option('--taint <key=value:effect>', 'taint of the node; may be repeated', gather)
     .action(async (name: string | undefined, flags: AddFlags) => (await load()).add(name, flags, context));
-  withChoice(node.command('stop <name>'))
-    .description('stop a node of a local cluster without a drain, as if its machine had failed')
-    .action(async (name: string, choice: ClusterChoice) => (await load()).stop(name, choice, context));
+  withPodTimeout(withChoice(node.command('stop <name>')))
+    .description('stop a node of a local cluster without a drain, as if its machine were shut down')
+    .action(async (name: string, flags: ClusterChoice & TimeoutFlag) => (await load()).stop(name, flags, context));
   withChoice(node.command('start <name>'))
     .description('start a stopped node again')
     .action(async (name: string, choice: ClusterChoice) => (await load()).start(name, choice, context));

@@ -25,6 +25,7 @@ import type { ListFlags } from '../commands/list.ts';
 import { addMachineCommands } from './machine.ts';
 import { addNodeCommands } from './node.ts';
 import { addSchedulingCommands } from './scheduling.ts';
+import { type TimeoutFlag, createPodWait, withPodTimeout } from '../terminal/pod-wait.ts';
 import { addTokenCommands } from './token.ts';
 import { addUpCommand } from './up.ts';
 import { addVolumeCommands } from './volume.ts';
@@ -81,13 +82,14 @@ export function createProgram(context: ProgramContext): Command {
 
 function addLocalCommands(program: Command, context: ProgramContext): void {
   const { screen } = context;
-  withNameArgument(program.command('down'))
-    .description('stop a cluster')
+  withPodTimeout(withNameArgument(program.command('down')))
+    .description('stop a cluster, and give each pod its grace period to exit')
     .option('--service', 'also remove the service of `up --service`')
-    .action(async (_name: unknown, flags: ClusterChoice & { service?: boolean }) => {
+    .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { service?: boolean }) => {
       const { removeService, runDown } = await import('../commands/down.ts');
-      if (flags.service === true) screen.write(`${await removeService(flags, systemClock)}\n`);
-      else screen.write(`cluster ${await runDown(flags, systemClock)} is down\n`);
+      const podWait = createPodWait(flags, context);
+      if (flags.service === true) screen.write(`${await removeService(flags, podWait)}\n`);
+      else screen.write(`cluster ${await runDown(flags, podWait)} is down\n`);
     });
   withState(program.command('list'))
     .description('list your clusters, in all directories')
@@ -104,12 +106,13 @@ function addLocalCommands(program: Command, context: ProgramContext): void {
     .action(async (flags: KubeconfigFlags) =>
       (await import('../commands/kubeconfig.ts')).runKubeconfig(flags, context),
     );
-  withNameArgument(program.command('destroy'))
+  withPodTimeout(withNameArgument(program.command('destroy')))
     .description('stop a cluster, and remove its objects and volumes')
     .option('-y, --yes', 'do not ask for confirmation')
-    .action(async (_name: unknown, flags: ClusterChoice & { yes?: boolean }) => {
+    .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { yes?: boolean }) => {
       const { runDestroy } = await import('../commands/destroy.ts');
-      screen.write(`cluster ${await runDestroy({ ...flags, name: namedCluster(flags) })} is destroyed\n`);
+      const cluster = await runDestroy({ ...flags, name: namedCluster(flags) }, () => createPodWait(flags, context));
+      screen.write(`cluster ${cluster} is destroyed\n`);
     });
   program
     .command('doctor')
@@ -117,7 +120,8 @@ function addLocalCommands(program: Command, context: ProgramContext): void {
     .action(async () => (await import('../commands/doctor.ts')).runDoctor(context));
 }
 
-function addStatusCommand(program: Command, { screen, env, signal }: ProgramContext): void {
+function addStatusCommand(program: Command, context: ProgramContext): void {
+  const { screen, env } = context;
   withNameArgument(program.command('status'))
     .description('show what is wrong with a cluster, and its members, nodes and processes')
     .option(
@@ -126,7 +130,7 @@ function addStatusCommand(program: Command, { screen, env, signal }: ProgramCont
     )
     .action(async (_name: unknown, choice: ClusterChoice & { kubeconfig?: string }) => {
       const { statusText } = await import('../commands/status.ts');
-      screen.write(`${await statusText({ ...choice, env }, { screen, env, signal })}\n`);
+      screen.write(`${await statusText({ ...choice, env }, context)}\n`);
     });
 }
 

@@ -25,24 +25,12 @@ const counterparts = new Map([
 
 /** @returns the exit code */
 export async function runProgram(argv: readonly string[]): Promise<number> {
-  const stopping = new AbortController();
-  let askedMs = 0;
-  const stop = (): void => {
-    if (!stopping.signal.aborted) {
-      askedMs = systemClock.monotonicMs();
-      stopping.abort();
-      return;
-    }
-    // One Ctrl-C can arrive twice, from the terminal and from npm or make. A later signal means that the user does not
-    // want to wait. The components then notice that the supervisor is gone, and end.
-    if (systemClock.monotonicMs() - askedMs > debounceMs) process.exit(130);
-  };
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop);
+  const interrupts = handleSignals();
   process.on('uncaughtException', (error) => {
     process.stderr.write(`flotilla: ${failureText(error)}\n`);
     process.exit(1);
   });
-  const program = createProgram({ screen: ownScreen(), env: process.env, signal: stopping.signal });
+  const program = createProgram({ screen: ownScreen(interrupts.isStoppingPods), env: process.env, ...interrupts });
   program.exitOverride();
   for (const command of program.commands) command.exitOverride();
   const args = argv.slice(2);
@@ -60,7 +48,7 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
       return error.exitCode;
     }
     // An interrupted `init` or `join` says what it has undone, and a build where it was.
-    if (stopping.signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(codeOf(error) ?? ''))
+    if (interrupts.signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(codeOf(error) ?? ''))
       return mustFinish.includes(argv[2] ?? '') ? 130 : 0;
     const message = failureText(error);
     process.stderr.write(`flotilla: ${message}\n`);
@@ -69,9 +57,38 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
   }
 }
 
-function ownScreen(): Screen {
-  // The reader of the output has left: `flotilla get pods | head -1`.
+/** The first signal asks the command to end. A second one ends the process, unless the command has claimed it. */
+function handleSignals() {
+  const [first, second] = [new AbortController(), new AbortController()];
+  let isSecondClaimed = false;
+  let askedMs = 0;
+  const onSignal = (name: NodeJS.Signals): void => {
+    // One Ctrl-C can arrive twice, from the terminal and from npm or make.
+    if (first.signal.aborted && systemClock.monotonicMs() - askedMs <= debounceMs) return;
+    // Service managers, terminals that close and another `flotilla down` repeat their signals. That must not kill pods.
+    if (first.signal.aborted && isSecondClaimed && name !== 'SIGINT') return;
+    askedMs = systemClock.monotonicMs();
+    if (!first.signal.aborted) first.abort();
+    else if (isSecondClaimed && !second.signal.aborted) second.abort();
+    // The components of `up` then notice that the supervisor is gone, and end.
+    else process.exit(130);
+  };
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(name, onSignal);
+  return {
+    signal: first.signal,
+    claimSecondInterrupt(): AbortSignal {
+      isSecondClaimed = true;
+      return second.signal;
+    },
+    isStoppingPods: (): boolean => isSecondClaimed && first.signal.aborted,
+  };
+}
+
+function ownScreen(isStoppingPods: () => boolean): Screen {
   process.stdout.on('error', (error) => {
+    // The terminal was closed, or Ctrl-C has also ended the `tee` behind a pipe. The pods still get their time.
+    if (isStoppingPods()) return;
+    // The reader of the output has left: `flotilla get pods | head -1`.
     if (codeOf(error) !== 'EPIPE') throw error;
     process.exit(0);
   });

@@ -22,6 +22,7 @@ import { readRegistrySettings } from '@flotilla/oci';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
+import type { Interrupts } from '../terminal/pod-wait.ts';
 import { nearestStateBase } from '../terminal/project.ts';
 import { type LiveScreen, type Screen, createLiveScreen } from '../terminal/screen.ts';
 import { flagsToChoose } from '../commands/choose-cluster.ts';
@@ -29,7 +30,7 @@ import { detachedVariable } from './detached.ts';
 import type { StartRequest } from './request.ts';
 import { serviceSpec } from './service.ts';
 
-export interface UpCommandOptions extends StartRequest {
+export interface UpCommandOptions extends StartRequest, Interrupts {
   readonly stateDir: string;
   /** `--nodes`, if it was given. */
   readonly nodes?: number | undefined;
@@ -50,6 +51,8 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   const screen = createLiveScreen(options.screen);
   // The terminal is restored however the process exits, and before its last error is printed.
   process.once('uncaughtExceptionMonitor', screen.close).once('exit', screen.close);
+  // The live view would hide the lines about the pods that are stopping.
+  signal.addEventListener('abort', screen.close);
   // Read the manifest first, so that a mistake in it shows before the cluster starts.
   const manifests = apply === undefined ? [] : readManifests(apply);
   const startedMs = systemClock.monotonicMs();
@@ -73,6 +76,8 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         resetsNodes: options.resetsNodes,
         env: { ...env, [detachedVariable]: undefined },
         signal,
+        killPods: options.claimSecondInterrupt(),
+        killHint: isDetached(env) ? undefined : 'press Ctrl-C again to kill them now',
         onProgress,
       },
       async (cluster) => {
@@ -125,6 +130,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
 
 function progressText(progress: Progress): string {
   if (progress.type === 'ready') return 'ready: elected, serving, and the first write was answered';
+  if (progress.type === 'stopping') return progress.text;
   if (progress.type === 'runtime') return progress.summary;
   if (progress.type === 'problem') return `! ${progress.problem}`;
   const { event, serves } = progress;

@@ -29,7 +29,8 @@ const closeDeadlineMs = 5000;
 
 /** @returns the exit code */
 export async function runDaemon(name: string, daemon: Daemon, argv: readonly string[]): Promise<number> {
-  const stopRequested = untilStopRequested();
+  const dismissed = untilDismissed();
+  const stopRequested = Promise.race([untilSignaled(), dismissed]);
   let running: Started & Running;
   try {
     const starting = startDaemon(daemon, inputOf(argv), {
@@ -54,6 +55,7 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
     process.stderr.write(`flotilla ${name}: stopped by a failure: ${failure}\n`);
     await tellSupervisor({ type: 'failed', message: failure });
   }
+  if (failure === undefined) await Promise.race([running.prepareToClose?.(), dismissed]);
   const deadlineMs = closeDeadlineMs + (running.shutdownMs ?? 0);
   const closed = await Promise.race([
     running.close().then(() => true),
@@ -95,11 +97,21 @@ async function serve(
   return await Promise.race([stopped, sleep(systemClock, closeDeadlineMs).then(() => failedEarly)]);
 }
 
-function untilStopRequested(): Promise<undefined> {
+function untilSignaled(): Promise<undefined> {
   return new Promise((resolve) => {
     const stop = (): void => resolve(undefined);
     process.on('SIGTERM', stop);
     process.on('SIGINT', stop);
+  });
+}
+
+/** Resolves when the supervisor will not wait long for this process any more, or is gone. */
+function untilDismissed(): Promise<undefined> {
+  return new Promise((resolve) => {
+    const stop = (): void => resolve(undefined);
+    process.on('message', (value) => {
+      if (isRecord(value) && value['type'] === 'close') stop();
+    });
     // Only a supervised process has an IPC channel; losing it means that the supervisor is gone.
     process.once('disconnect', stop);
     // The supervisor may have gone before the listener was added, and Node does not repeat the event.

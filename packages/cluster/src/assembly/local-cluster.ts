@@ -14,6 +14,7 @@ import { checkPortsFree, drawPorts, readFirstPeerPorts, settlePorts } from '../c
 import { type Ranges, claimRanges, disownRanges } from '../config/ranges.ts';
 import { withNodes } from '../config/resize.ts';
 import type { ProcessEvent } from '../manager/supervised-process.ts';
+import { nodeDirectories, openPodShutdown } from '../node/pod-shutdown.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { loadComponent } from '../plan/catalog.ts';
 import type { ClusterSpec, RuntimeSpec } from '../spec.ts';
@@ -43,6 +44,10 @@ export interface LocalClusterOptions
   readonly resetsNodes?: boolean;
   /** Aborted to stop the cluster. */
   readonly signal: AbortSignal;
+  /** Aborted to kill the pods instead of waiting for them when the cluster stops. */
+  readonly killPods: AbortSignal;
+  /** Tells the user how to abort `killPods`. */
+  readonly killHint?: string | undefined;
   readonly onProgress?: (progress: Progress) => void;
 }
 
@@ -52,6 +57,8 @@ export type Progress =
   | { readonly type: 'runtime'; readonly summary: string }
   /** Something is stuck and is being retried, or needs the user's attention. */
   | { readonly type: 'problem'; readonly problem: string }
+  /** Says which pods a cluster or a node that stops is waiting for, or has killed. */
+  | { readonly type: 'stopping'; readonly text: string }
   | { readonly type: 'ready' };
 
 /** A local cluster whose API serves. */
@@ -75,7 +82,7 @@ export class AlreadyUpError extends OperatingError {
 
 /**
  * Starts the cluster and runs `whileUp` with it. Stops it when that returns, the signal is aborted, a component fails,
- * or its state is moved.
+ * or its state is moved. The pods stop first, each within its grace period, while all components still serve them.
  * @throws OperatingError whose message has one sentence per problem, for the user
  */
 export async function withLocalCluster(
@@ -134,8 +141,22 @@ export async function withLocalCluster(
     const names = currentSpec().machines.flatMap(({ name, absence }) => (absence === 'stopped' ? name : []));
     onProblem('stopped nodes', names.length === 0 ? undefined : `stopped until \`node start\`: ${names.join(', ')}`);
   };
+  const stopPodsIn = async (directories: readonly string[]): Promise<void> => {
+    if (config.nodes.keepPods) return;
+    const shutdown = await openPodShutdown(directories, {
+      clock,
+      kill: options.killPods,
+      killHint: signal.aborted ? options.killHint : undefined,
+      report: (text) => options.onProgress?.({ type: 'stopping', text }),
+    });
+    // The controllers would evict the pods of a node that is NotReady, and the next start would find them gone.
+    shutdown.begin({ marksNotReady: false });
+    await shutdown.follow();
+  };
   const changeNodes = async (): Promise<void> => {
-    nodeChanges = readNodeChanges(state);
+    const changes = readNodeChanges(state);
+    await stopPodsIn([...changes.stopped, ...changes.removed].map((name) => state.node(name)));
+    nodeChanges = changes;
     config = await drawPorts(withNodes(startConfig, nodeChanges.added), state.drawn, options.randomness);
     if (ended.signal.aborted) return;
     assembly.apply(currentSpec());
@@ -202,6 +223,7 @@ export async function withLocalCluster(
     // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.
     const freeMemory = () => (spec.runtime?.keepPods === true ? undefined : removeMemoryDirectoriesBelow(state.root));
     await endAll([
+      () => stopPodsIn(nodeDirectories(state)),
       () => assembly.close(),
       freeMemory,
       release,

@@ -118,8 +118,9 @@ export async function startOwning(
   start: (client: ApiClient) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
   const running = await start(client).catch((error: unknown) => endAfter(error, [() => client.close()]));
-  const { stopped, ready, shutdownMs, shared } = running;
-  return { stopped, ready, shutdownMs, shared, close: () => endAll([() => running.close(), () => client.close()]) };
+  const { stopped, ready, shutdownMs, prepareToClose, shared } = running;
+  const close = (): Promise<void> => endAll([() => running.close(), () => client.close()]);
+  return { stopped, ready, shutdownMs, prepareToClose, shared, close };
 }
 
 /** The default identity in leader election. It is unique among the processes of a cluster. */

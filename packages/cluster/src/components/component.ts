@@ -65,6 +65,8 @@ export interface Started extends Partial<Running> {
   readonly ready?: Promise<void> | undefined;
   /** Time that its options allow for a graceful shutdown. Default: 0. */
   readonly shutdownMs?: number | undefined;
+  /** Ends the daemon's work gracefully, however long that takes. Called before `close` when a signal stops its process. */
+  readonly prepareToClose?: (() => Promise<void>) | undefined;
   /** Resolves when it has replaced the cluster's certificates on disk. */
   readonly renewed?: Promise<void> | undefined;
   /** Calls the listener once the cluster's add-on settings are known, and after each change. Call it only once. */

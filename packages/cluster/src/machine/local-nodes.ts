@@ -6,6 +6,7 @@ import { getDotPath, safeParse } from 'valibot';
 import { type ClusterConfig, type NodeConfig, nodeSchema } from '../config/cluster-config.ts';
 import { type NodeChanges, nodeChangesSignal, readNodeChanges, writeNodeChanges } from '../config/node-changes.ts';
 import { nextName, withNodes } from '../config/resize.ts';
+import { type PodWait, openPodShutdown } from '../node/pod-shutdown.ts';
 import { processIdentity } from '../state/process-identity.ts';
 import { whileLocked } from '../state/records.ts';
 import { type RunningCluster, type RunningProcess, readRunning } from '../state/running-file.ts';
@@ -53,27 +54,34 @@ export async function addLocalNode(wanted: NewNode, context: LocalNodeContext): 
   return name;
 }
 
-/** Ends a node's kubelet, proxy and pods, without a drain. @throws OperatingError `NODE_NOT_FOUND` */
+/** Stops a node's pods, and then its kubelet and proxy, without a drain. @throws OperatingError `NODE_NOT_FOUND` */
 export async function stopLocalNode(
   name: string,
   context: LocalNodeContext,
+  podWait: PodWait,
   how: 'stopped' | 'removed' = 'stopped',
 ): Promise<void> {
   const { running } = context;
   requireNode(running, name);
   const pids = processesOf(running, name).flatMap(({ pid = running.pid }) => (pid === running.pid ? [] : pid));
+  // The supervisor begins the shutdown, so that the node stops even if this command is killed.
+  const shutdown = await openPodShutdown([stateOf(running).node(name)], podWait);
   await changeNodes(running, (changes) => ({ ...changes, [how]: [...without(changes[how], name), name] }));
+  await shutdown.follow();
   const runs = (): boolean =>
     processesOf(running, name).length > 0 || pids.some((pid) => processIdentity(pid) !== undefined);
-  await waitUntil(context, () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined));
+  // A Ctrl-C has only shortened the wait for the pods.
+  const uninterrupted = { ...context, signal: new AbortController().signal };
+  await waitUntil(uninterrupted, () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined));
 }
 
 /** Resolves when the node is Ready. @throws OperatingError `NODE_NOT_FOUND` */
-export async function startLocalNode(name: string, context: LocalNodeContext): Promise<void> {
+export async function startLocalNode(name: string, context: LocalNodeContext, report: PodWait['report']): Promise<void> {
   const { running } = context;
   requireNode(running, name);
   // With `restart: never`, the supervisor would leave a process that has died as it is.
-  if (processesOf(running, name).some(({ pid }) => pid === undefined)) await stopLocalNode(name, context);
+  if (processesOf(running, name).some(({ pid }) => pid === undefined))
+    await stopLocalNode(name, context, { clock: context.clock, report, kill: new AbortController().signal });
   await changeNodes(running, (changes) => ({ ...changes, stopped: without(changes.stopped, name) }));
   await untilReady(name, context);
 }

@@ -51,7 +51,7 @@ export function acceptorOf(child: ChildProcess, clock: Clock): Acceptor {
 /** The daemon's side. It answers before it reads from a socket, so without an answer another daemon can have it. */
 export function acceptFromSupervisor(accept: Accept): void {
   process.on('message', (value, handle) => {
-    if (!isRecord(value)) return;
+    if (!isRecord(value) || value['id'] === undefined) return;
     const { type, id, maxPerClient } = value;
     const socket = handle instanceof Socket ? handle : undefined;
     const limits = typeof maxPerClient === 'number' ? { maxPerClient } : {};

@@ -168,6 +168,8 @@ function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess
 async function endChild(child: ChildProcess, { clock, graceMs }: { clock: Clock; graceMs: number }): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return;
   const gone = new Promise<void>((resolve) => child.once('exit', () => resolve()));
+  // The message tells the child that this SIGTERM has a deadline. Sending fails only if the child is exiting.
+  if (child.connected) child.send({ type: 'close' }, () => undefined);
   child.kill('SIGTERM');
   const late = clock.after(graceMs, () => child.kill('SIGKILL'));
   await gone;

@@ -65,8 +65,8 @@ export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, '
 
 /**
  * Dependencies of a daemon that is a client of the API server. The load balancer holds its connections until an API
- * server answers, so its code loads while the members elect a leader. Stopping takes under 3 s in all: a kubelet gives
- * its pods 1.5 s, and API servers and members get 400 ms each.
+ * server answers, so its code loads while the members elect a leader. Once the pods have stopped, stopping takes under 3 s:
+ * these get 1.9 s, and API servers and members get 400 ms each.
  */
 export const apiClient = {
   waitsFor: ['kubeconfigs', 'api-load-balancer', 'node-credential'],

@@ -112,6 +112,8 @@ Restart=on-failure
 RestartSec=10
 # The supervisor's processes end with it, except the pods of \`nodes.keepPods\`.
 KillMode=process
+# The supervisor waits for each pod, at most for the pod's grace period.
+TimeoutStopSec=infinity
 OOMPolicy=continue
 Delegate=yes
 TasksMax=infinity
@@ -156,6 +158,7 @@ function propertyList(label: string, { state, argv, directory, env }: ServiceSpe
   <key>EnvironmentVariables</key><dict>${variables.join('')}</dict>
   <key>StandardOutPath</key>${string(state.log('up'))}
   <key>StandardErrorPath</key>${string(state.log('up'))}
+  <key>ExitTimeOut</key><integer>3600</integer>
   <key>RunAtLoad</key><true/>
   <key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>
 </dict>

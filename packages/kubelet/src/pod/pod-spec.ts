@@ -18,8 +18,10 @@ export function isSidecar(container: Container): boolean {
 }
 
 export function graceSecondsOf({ spec }: Pod): number {
-  return spec.terminationGracePeriodSeconds ?? 30;
+  return spec.terminationGracePeriodSeconds ?? defaultGraceSeconds;
 }
+
+export const defaultGraceSeconds = 30;
 
 /**
  * Expands `$(NAME)` in a command, argument or value. An undefined variable is left as is, and `$$` escapes `$`.

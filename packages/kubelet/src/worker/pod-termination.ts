@@ -1,6 +1,6 @@
-/** Terminates pods: one pod gracefully, an orphaned sandbox without hooks, or everything on the node. */
+/** Terminates pods: one pod gracefully, or an orphaned sandbox without hooks. */
 import type { Container, Pod } from '@flotilla/api';
-import { endAll, sleep, type Clock } from '@flotilla/base';
+import type { Clock } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { ContainerStops } from '../container/container-stops.ts';
 import { identityOf } from '../pod/pod-identity.ts';
@@ -58,35 +58,4 @@ export async function stopSandbox(runtime: RuntimeService, sandboxId: string, gr
   const { containers } = await runtime.listContainers({ filter: { pod_sandbox_id: sandboxId } });
   await Promise.all(containers.map(({ id }) => runtime.stopContainer({ container_id: id, timeout: graceSeconds })));
   await runtime.stopPodSandbox({ pod_sandbox_id: sandboxId });
-}
-
-export interface StopAllPodsOptions {
-  readonly runtime: RuntimeService;
-  readonly clock: Clock;
-  /** Shared by hooks and containers; whatever still runs after it is killed. */
-  readonly graceSeconds: number;
-  createStops(signal: AbortSignal): ContainerStops;
-  /** Frees the memory-backed volumes. */
-  freeMemory(): Promise<void>;
-}
-
-/** Stops `pods` and any orphaned sandbox, for a kubelet that must leave nothing behind. */
-export async function stopAllPods(pods: readonly Pod[], options: StopAllPodsOptions): Promise<void> {
-  const { runtime, clock, graceSeconds } = options;
-  const { items } = await runtime.listPodSandbox({});
-  const known = new Set(pods.map((pod) => identityOf(pod).uid));
-  const orphans = items.filter(({ metadata }) => !known.has(metadata.uid));
-  const done = new AbortController();
-  const stops = options.createStops(done.signal);
-  const stopped = Promise.allSettled([
-    ...pods.map((pod) => createPodTermination(pod, { runtime, stops, clock, graceSeconds }).run()),
-    ...orphans.map(({ id }) => stopSandbox(runtime, id, graceSeconds)),
-  ]);
-  await Promise.race([stopped, sleep(clock, graceSeconds * 1000, done.signal)]);
-  done.abort();
-  const killAll = async (): Promise<void> => {
-    await Promise.all(items.map(({ id }) => stopSandbox(runtime, id, 0)));
-  };
-  // The runtime fails if the cluster namespaces died with a killed `flotilla up`. Free the memory in that case too.
-  await endAll([killAll, options.freeMemory]);
 }

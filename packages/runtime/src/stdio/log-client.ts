@@ -3,14 +3,13 @@
  * container, and again if it dies. Each new connection is told all logs and all unanswered requests.
  */
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { Socket, connect } from 'node:net';
+import { Socket } from 'node:net';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Clock, type Logger, assert, codeOf, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, assert, messageOf, sleep } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { LogStream } from '@flotilla/cri';
-import { type ServiceOptions, outsideService } from '@flotilla/linux';
+import { type ServiceOptions, connectIfListening, outsideService } from '@flotilla/linux';
 import type { LogReply, LogRequest, OpenLog } from './log-protocol.ts';
 
 /** Receives a container's output as it comes, partial lines included. */
@@ -33,7 +32,6 @@ const programPath = fileURLToPath(new URL('./log-process.cjs', import.meta.url))
 /** A flood of output would grow the young generation to 32 MiB. */
 const nodeFlags = ['--max-semi-space-size=1', '--v8-pool-size=1'];
 const socketName = 'log.sock';
-const socketPathMaxBytes = 103;
 const restartDelayMs = 200;
 /** A log process that hangs must not keep a container from exiting, or the kubelet from closing. */
 const replyTimeoutMs = 20_000;
@@ -121,7 +119,7 @@ export class LogClient {
     const { signal } = this.#closed;
     while (!signal.aborted) {
       try {
-        await this.#serve((await connectIfRunning(directory)) ?? (await startLogProcess(this.#options)));
+        await this.#serve((await connectIfListening(join(directory, socketName))) ?? (await startLogProcess(this.#options)));
         if (!signal.aborted) logger.warn('the log process exited; restarting it');
         await sleep(clock, restartDelayMs, signal);
       } catch (error) {
@@ -159,23 +157,6 @@ export class LogClient {
     }
     const bytes = Buffer.from(reply.base64, 'base64');
     for (const receive of this.#logs.get(reply.id)?.followers ?? []) receive(reply.stream, bytes);
-  }
-}
-
-async function connectIfRunning(directory: string): Promise<Socket | undefined> {
-  const path = join(directory, socketName);
-  if (!existsSync(path)) return undefined;
-  const shortcut = Buffer.byteLength(path) > socketPathMaxBytes ? mkdtempSync('/tmp/flotilla-') : undefined;
-  try {
-    if (shortcut !== undefined) symlinkSync(resolve(path), join(shortcut, socketName));
-    const socket = connect(join(shortcut ?? directory, socketName));
-    await once(socket, 'connect');
-    return socket;
-  } catch (error) {
-    if (codeOf(error) === 'ECONNREFUSED') return undefined;
-    throw error;
-  } finally {
-    if (shortcut !== undefined) rmSync(shortcut, { recursive: true });
   }
 }
 

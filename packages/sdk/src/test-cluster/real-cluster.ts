@@ -41,7 +41,9 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
     const configFile = 'the config of the test cluster';
     const config = parseClusterConfig(JSON.stringify(drawConfig(wanted)), configFile);
     const system = { clock: systemClock, randomness: systemRandomness, env: process.env };
-    const options = { ...system, config, configFile, stateBase, signal, grpcEngine: 'builtin' } as const;
+    // The cluster is thrown away with all its data, so a test does not wait for its pods.
+    const killPods = AbortSignal.abort();
+    const options = { ...system, config, configFile, stateBase, signal, killPods, grpcEngine: 'builtin' } as const;
     await withLocalCluster(options, async ({ state, admin, unready }) => {
       if (unready !== undefined) throw new OperatingError('NOT_READY', unready);
       await untilAccountExists(admin.api);

@@ -38,6 +38,8 @@ export async function startContainerdCluster(t: Teardown, moreFlags: object = ku
     'image-gc-high-threshold': 100,
     'allow-localhost-registries': true,
     'stop-pods-on-exit': true,
+    // The teardown does not wait for pods that ignore SIGTERM.
+    'shutdown-grace-period': '1s',
     'log-level': 'error',
     ...moreFlags,
   }).map(([flag, value]) => `--${flag}=${value}`);

@@ -3,6 +3,7 @@ import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import {
+  type EndStep,
   OperatingError,
   type OptionTable,
   type OptionValues,
@@ -35,6 +36,7 @@ import { selfSignedCertificate } from '../self-signed.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
 import { defaultSandboxCidr, openRuntime } from './kubelet-runtime.ts';
 import { openNodeClient } from './kubelet-client.ts';
+import { serveShutdown } from './kubelet-shutdown.ts';
 
 const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
 
@@ -64,6 +66,8 @@ export const kubelet: Daemon<typeof table> = {
     const node = await openNodeClient(flags, { nodeName, authorities: tls.clientCa, metrics, logger: log });
     const clusterId = flags['cluster-id'] ?? 'default';
     const sandbox = flags.runtime === 'sandbox';
+    // Pods that die with this process anyway are stopped gracefully first.
+    const stopPodsOnClose = flags['stop-pods-on-exit'] || (sandbox && flags['end-pods-when-killed']);
     return startOwning(node.client, async (client) => {
       const allocated = isAllocated ? await awaitPodCidr({ client, nodeName, clock, logger: log }) : undefined;
       const network = givenNetwork ?? chooseNetwork(flags, allocated);
@@ -135,14 +139,24 @@ export const kubelet: Daemon<typeof table> = {
         reserved,
         shutdownPeriods: periods,
         nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
-        // Pods that die with this process anyway are stopped gracefully first.
-        stopPodsOnClose: flags['stop-pods-on-exit'] || (sandbox && flags['end-pods-when-killed']),
+        stopPodsOnClose,
         logger: log,
       }).catch((error: unknown) => endAfter(error, [() => runtime.close()]));
-      const close = (): Promise<void> => endAll([() => running.close(), () => runtime.close()]);
-      const closeHealthz = await openHealthz(flags).catch((error: unknown) => endAfter(error, [close]));
-      const closeAll = (): Promise<void> => close().finally(closeHealthz);
-      return { stopped: running.stopped, ready: running.registered, close: closeAll, shutdownMs };
+      const endings: EndStep[] = [() => running.close(), () => runtime.close()];
+      try {
+        const shutdown = await serveShutdown({ directory: flags['root-dir'], stopper: running, clock, logger: log });
+        endings.unshift(shutdown.close);
+        const closeHealthz = await openHealthz(flags);
+        return {
+          stopped: running.stopped,
+          ready: running.registered,
+          prepareToClose: stopPodsOnClose ? shutdown.stopPods : undefined,
+          close: () => endAll(endings).finally(closeHealthz),
+          shutdownMs,
+        };
+      } catch (error) {
+        return await endAfter(error, endings);
+      }
     });
   },
   tuneProcess: tuneForKubelet,

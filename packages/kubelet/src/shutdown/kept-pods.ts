@@ -1,0 +1,53 @@
+/**
+ * The pods that a kubelet leaves running when it exits. It records their specs in its directory, so that they can get their
+ * preStop hooks and grace periods while no kubelet runs, or while no API server answers.
+ */
+import { join } from 'node:path';
+import type { Pod } from '@flotilla/api';
+import type { Clock, Logger } from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import { readJson, writeJson } from '@flotilla/linux';
+import { createContainerStops } from '../container/container-stops.ts';
+import { hookRunner } from '../probe/check.ts';
+import { type PodStopper, findKilledPods, listRunningPods, stopAllPods } from './stop-pods.ts';
+
+const keptPodsFile = (dataDirectory: string): string => join(dataDirectory, 'kept-pods.json');
+
+export function writeKeptPods(dataDirectory: string, pods: readonly Pod[]): void {
+  writeJson(
+    keptPodsFile(dataDirectory),
+    pods.map(({ metadata, spec }) => ({ metadata: { ...metadata, managedFields: undefined }, spec })),
+  );
+}
+
+/** Returns the pods that the last kubelet has recorded. Some of them may have ended since. */
+export function readKeptPods(dataDirectory: string): readonly Pod[] {
+  return readJson(keptPodsFile(dataDirectory), (value): value is Pod[] => Array.isArray(value)) ?? [];
+}
+
+export interface KeptPodStopperOptions {
+  /** The directory of the kubelet that has left the pods running. */
+  readonly dataDirectory: string;
+  readonly runtime: NodeRuntime;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Returns a stopper for the pods of a node whose kubelet does not run. Events go to the log instead of the API server. */
+export function createKeptPodStopper({ dataDirectory, clock, logger, ...options }: KeptPodStopperOptions): PodStopper {
+  const { containers: runtime, dial } = options.runtime;
+  const specs = readKeptPods(dataDirectory);
+  const runHook = hookRunner({ runtime, dial, clock });
+  const recordEvent = ({ metadata }: Pick<Pod, 'metadata'>, { reason, message }: { reason: string; message: string }) =>
+    logger.info('pod event', { namespace: metadata.namespace, pod: metadata.name, reason, message });
+  const createStops = (signal: AbortSignal) =>
+    createContainerStops({ runtime, runHook, recordEvent, clock, logger }, signal);
+  return {
+    runningPods: () => listRunningPods(runtime, specs),
+    async stopPods({ kill }) {
+      const running = await listRunningPods(runtime, specs);
+      await stopAllPods(specs, { runtime, clock, kill, createStops });
+      return findKilledPods(runtime, running);
+    },
+  };
+}

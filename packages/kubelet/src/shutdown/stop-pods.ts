@@ -1,0 +1,108 @@
+/**
+ * Stops all pods of a node, because its cluster or its machine stops. Each pod gets its preStop hooks and its own grace
+ * period. The pods' objects are not changed, so the next kubelet starts the same pods again.
+ */
+import type { Pod } from '@flotilla/api';
+import { type Clock, sleep } from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
+import type { ContainerStops } from '../container/container-stops.ts';
+import { identityOf } from '../pod/pod-identity.ts';
+import { systemCriticalPriority } from '../pod/pod-source.ts';
+import { defaultGraceSeconds, graceSecondsOf } from '../pod/pod-spec.ts';
+import { createPodTermination, stopSandbox } from '../worker/pod-termination.ts';
+
+export interface RunningPod {
+  /** `namespace/name`. */
+  readonly name: string;
+  readonly graceSeconds: number;
+}
+
+export interface StopPodsRequest {
+  /** Aborted to kill the pods that are still running. */
+  readonly kill: AbortSignal;
+  /** Whether the node reports NotReady, so that the rest of the cluster stops sending it traffic and new pods. */
+  readonly marksNotReady: boolean;
+}
+
+export interface PodStopper {
+  /** Lists the pods that have a running container. */
+  runningPods(): Promise<readonly RunningPod[]>;
+  /**
+   * Stops all pods, and starts none from then on. Resolves when none of their containers runs.
+   * @returns `namespace/name` of each pod that had to be killed
+   */
+  stopPods(request: StopPodsRequest): Promise<readonly string[]>;
+}
+
+/** A pod with running containers. Its `pod` is undefined if the kubelet does not know its spec. */
+export interface PodInRuntime extends RunningPod {
+  readonly pod: Pod | undefined;
+  readonly sandboxId: string;
+  readonly containerIds: readonly string[];
+}
+
+export interface StopAllPodsOptions {
+  readonly runtime: RuntimeService;
+  readonly clock: Clock;
+  /** Aborted to kill the pods that are still running. */
+  readonly kill: AbortSignal;
+  createStops(signal: AbortSignal): ContainerStops;
+}
+
+/** The runtime enforces each grace period. This margin only ends the wait for a runtime that does not answer. */
+const runtimeMarginSeconds = 10;
+const killedExitCode = 137;
+
+/** Lists the pods that have a running container, with their specs as far as `specs` has them. */
+export async function listRunningPods(runtime: RuntimeService, specs: readonly Pod[]): Promise<PodInRuntime[]> {
+  const { items } = await runtime.listPodSandbox({});
+  const { containers } = await runtime.listContainers({ filter: { state: 'CONTAINER_RUNNING' } });
+  const byUid = new Map(specs.map((pod) => [identityOf(pod).uid, pod]));
+  return items.flatMap(({ id: sandboxId, metadata: { uid, namespace, name } }) => {
+    const containerIds = containers.filter((one) => one.pod_sandbox_id === sandboxId).map(({ id }) => id);
+    if (containerIds.length === 0) return [];
+    const pod = byUid.get(uid);
+    const graceSeconds = pod ? (pod.metadata.deletionGracePeriodSeconds ?? graceSecondsOf(pod)) : defaultGraceSeconds;
+    return { name: `${namespace}/${name}`, graceSeconds, pod, sandboxId, containerIds };
+  });
+}
+
+/** Stops every sandbox of the runtime. Critical pods, such as a CSI driver, stop last because the others may need them. */
+export async function stopAllPods(specs: readonly Pod[], options: StopAllPodsOptions): Promise<void> {
+  const { runtime } = options;
+  const running = await listRunningPods(runtime, specs);
+  const critical = running.filter(({ pod }) => (pod?.spec.priority ?? 0) >= systemCriticalPriority);
+  const ordinary = running.filter((one) => !critical.includes(one));
+  for (const group of [ordinary, critical]) if (!options.kill.aborted) await terminateTogether(group, options);
+  const { items } = await runtime.listPodSandbox({});
+  await Promise.all(items.map(({ id }) => stopSandbox(runtime, id, 0)));
+}
+
+async function terminateTogether(group: readonly PodInRuntime[], options: StopAllPodsOptions): Promise<void> {
+  const { runtime, clock, kill } = options;
+  const done = new AbortController();
+  const stops = options.createStops(done.signal);
+  // A pod whose termination fails is killed with its sandbox afterwards.
+  const terminated = Promise.allSettled(
+    group.map(({ pod, sandboxId, graceSeconds }) =>
+      pod
+        ? createPodTermination(pod, { runtime, stops, clock, graceSeconds }).run()
+        : stopSandbox(runtime, sandboxId, graceSeconds),
+    ),
+  );
+  const longestSeconds = Math.max(0, ...group.map(({ graceSeconds }) => graceSeconds)) + runtimeMarginSeconds;
+  await Promise.race([terminated, sleep(clock, longestSeconds * 1000, AbortSignal.any([done.signal, kill]))]);
+  done.abort();
+}
+
+/** Returns the names of those stopped pods in which a container has ended by SIGKILL. */
+export async function findKilledPods(runtime: RuntimeService, pods: readonly PodInRuntime[]): Promise<string[]> {
+  const killed: string[] = [];
+  for (const { name, containerIds } of pods) {
+    // The containers of a pod that was deleted meanwhile are gone.
+    const statuses = await Promise.allSettled(containerIds.map((id) => runtime.containerStatus({ container_id: id })));
+    const exitCodes = statuses.flatMap((one) => (one.status === 'fulfilled' ? one.value.status.exit_code : []));
+    if (exitCodes.includes(killedExitCode)) killed.push(name);
+  }
+  return killed;
+}

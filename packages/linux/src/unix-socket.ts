@@ -1,0 +1,60 @@
+/** Unix sockets in directories of any depth. The kernel accepts only about a hundred bytes as a socket's path. */
+import { once } from 'node:events';
+import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, rmSync, symlinkSync } from 'node:fs';
+import { type Socket, connect, createServer } from 'node:net';
+import { basename, dirname, join, resolve } from 'node:path';
+import { codeOf } from '@flotilla/base';
+
+const socketPathMaxBytes = 103;
+
+/** Returns another path of the same file that fits into a socket address, until it is released. */
+function shorten(path: string): { readonly path: string; release(): void } {
+  if (Buffer.byteLength(path) <= socketPathMaxBytes) return { path, release: () => undefined };
+  if (existsSync('/proc/self/fd')) {
+    const fd = openSync(dirname(path), 'r');
+    return { path: `/proc/self/fd/${fd}/${basename(path)}`, release: () => closeSync(fd) };
+  }
+  const directory = mkdtempSync('/tmp/flotilla-');
+  const link = join(directory, 'link');
+  symlinkSync(resolve(dirname(path)), link);
+  return { path: join(link, basename(path)), release: () => rmSync(directory, { recursive: true }) };
+}
+
+/** Connects to a socket. Resolves with undefined if there is none, or if the process that listened on it is gone. */
+export async function connectIfListening(path: string): Promise<Socket | undefined> {
+  if (!existsSync(path)) return undefined;
+  const short = shorten(path);
+  try {
+    const socket = connect(short.path);
+    await once(socket, 'connect');
+    return socket;
+  } catch (error) {
+    if (['ECONNREFUSED', 'ENOENT'].includes(codeOf(error) ?? '')) return undefined;
+    throw error;
+  } finally {
+    short.release();
+  }
+}
+
+/**
+ * Listens on a socket that only this user may connect to. It replaces an existing socket, so the caller must own the directory.
+ * @returns a function that stops listening and removes the socket. Open connections stay open.
+ */
+export async function listenPrivately(path: string, onConnection: (socket: Socket) => void): Promise<() => void> {
+  rmSync(path, { force: true });
+  const short = shorten(path);
+  const server = createServer(onConnection);
+  const close = (): void => {
+    // Node removes the socket through the path that it was given, so that path must still be valid.
+    server.close();
+    short.release();
+  };
+  try {
+    await once(server.listen(short.path), 'listening');
+    chmodSync(path, 0o600);
+    return close;
+  } catch (error) {
+    close();
+    throw error;
+  }
+}
