@@ -40,6 +40,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'e2e/readme.long.test.ts',
       'failover/fences.test.ts',
       'flotilla-brain.test.ts',
+      'graceful-stop.long.test.ts',
       'hostile-pods.long.test.ts',
       'installed-package.test.ts',
       'interop/helm.test.ts',

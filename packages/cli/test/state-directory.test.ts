@@ -154,7 +154,10 @@ t.test('down is content with a supervisor that ends just before it is asked to',
   const { base, state } = prepared(t);
   const supervisor = spawn('sleep', ['600']);
   const pid = supervisor.pid ?? 0;
-  writeFileSync(state.running, JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid), kubeconfig: state.kubeconfig }));
+  writeFileSync(
+    state.running,
+    JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid), kubeconfig: state.kubeconfig }),
+  );
   t.capture(process, 'kill', () => {
     supervisor.kill();
     throw Object.assign(new Error('kill ESRCH'), { code: 'ESRCH' });

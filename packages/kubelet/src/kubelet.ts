@@ -217,7 +217,15 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     await server.close();
   };
   const { runningPods, stopPods } = shutdown;
-  return { nodeName, port: server.port, registered, runningPods, stopPods, stopped: group.stopped, close: () => (closing ??= close()) };
+  return {
+    nodeName,
+    port: server.port,
+    registered,
+    runningPods,
+    stopPods,
+    stopped: group.stopped,
+    close: () => (closing ??= close()),
+  };
 }
 
 function withMetrics(options: KubeletOptions): MeteredOptions {

@@ -1,6 +1,7 @@
 /** A local cluster that stops gives each pod its preStop hook and its grace period, unless the user cuts that short. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Cluster, longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
@@ -73,7 +74,8 @@ void t.test('the default cluster', { skip: skip || postgresMissing }, async (t) 
   const hook = ['psql', '--command', "select pg_sleep(2); insert into notes values ('from preStop')"];
   Object.assign(postgres, { lifecycle: { preStop: { exec: { command: hook } } } });
   await slow.restart(() => create(cluster, database, slowPod(cluster)));
-  await until('PostgreSQL answers', async () => (await sql('create table notes (note text)')).code === 0);
+  await cluster.kubectl('rollout', 'status', 'statefulset/db');
+  await sql('create table notes (note text)');
 
   await t.test('`down` runs preStop, shows the pod that it waits for, and PostgreSQL shuts down cleanly', async (t) => {
     const [down] = await Promise.all([cluster.flotilla('down'), slow.releaseLate()]);
@@ -82,6 +84,12 @@ void t.test('the default cluster', { skip: skip || postgresMissing }, async (t) 
     t.same(slow.read(), graceful);
 
     await slow.restart(cluster.start);
+    await cluster.kubectl(
+      'wait',
+      'pod/db-0',
+      '--for=jsonpath={.status.containerStatuses[0].restartCount}=1',
+      '--timeout=10m',
+    );
     await until('PostgreSQL answers again', async () => (await sql('select 1')).code === 0);
     t.equal((await sql('select note from notes')).stdout, 'from preStop\n');
     const { stdout: log } = await cluster.kubectl('logs', 'db-0');
@@ -104,25 +112,32 @@ void t.test('the default cluster', { skip: skip || postgresMissing }, async (t) 
   });
 });
 
-void t.test('a cluster of separate processes with the process runtime', { skip }, async (t) => {
-  const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, processes: 'separate' });
-  const slow = slowPodFiles(cluster);
-  await slow.restart(() => create(cluster, slowPod(cluster, 'node-1')));
+void t.test(
+  'a cluster of separate processes with the process runtime',
+  { skip: fullSizeOnly.skip || skip },
+  async (t) => {
+    const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, processes: 'separate' });
+    const slow = slowPodFiles(cluster);
+    await slow.restart(() => create(cluster, slowPod(cluster, 'node-1')));
 
-  await t.test("`node stop` waits for the node's pods", async (t) => {
-    const [stop] = await Promise.all([cluster.flotilla('node', 'stop', 'node-1'), slow.releaseLate()]);
-    t.match(stop, { code: 0, stdout: /node node-1 is stopped/ });
-    t.same(slow.read(), graceful);
-    await slow.restart(() => cluster.flotilla('node', 'start', 'node-1'));
-  });
+    await t.test("`node stop` waits for the node's pods", async (t) => {
+      const [stop] = await Promise.all([cluster.flotilla('node', 'stop', 'node-1'), slow.releaseLate()]);
+      t.match(stop, { code: 0, stdout: /node node-1 is stopped/ });
+      t.same(slow.read(), graceful);
+      await slow.restart(() => cluster.flotilla('node', 'start', 'node-1'));
+    });
 
-  await t.test('the pod keeps its time when a service manager signals every process, and then signals again', async (t) => {
-    const { pid, processes } = cluster.running();
-    for (const one of [...processes, { pid }]) if (one.pid !== undefined) process.kill(one.pid, 'SIGTERM');
-    await until('`up` waits for the pod', () => cluster.printed().includes('press Ctrl-C again'));
-    process.kill(pid, 'SIGHUP');
-    await slow.releaseLate();
-    await until('`up` has ended', () => !existsSync(`/proc/${pid}`));
-    t.same(slow.read(), graceful);
-  });
-});
+    await t.test(
+      'the pod keeps its time when a service manager signals every process, and then signals again',
+      async (t) => {
+        const { pid, processes } = cluster.running();
+        for (const one of [...processes, { pid }]) if (one.pid !== undefined) process.kill(one.pid, 'SIGTERM');
+        await until('`up` waits for the pod', () => cluster.printed().includes('press Ctrl-C again'));
+        process.kill(pid, 'SIGHUP');
+        await slow.releaseLate();
+        await until('`up` has ended', () => !existsSync(`/proc/${pid}`));
+        t.same(slow.read(), graceful);
+      },
+    );
+  },
+);

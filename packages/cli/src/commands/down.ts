@@ -1,7 +1,15 @@
 /** `flotilla down`: asks the supervisor of a cluster to stop it, and waits until it has. It shows which pods take their time. */
 import { basename, dirname } from 'node:path';
 import { OperatingError, codeOf, sleep } from '@flotilla/base';
-import { type PodWait, nodeDirectories, openPodShutdown, processIdentity, readRunning, stateDirectoryAt, uninstallService } from '@flotilla/cluster';
+import {
+  type PodWait,
+  nodeDirectories,
+  openPodShutdown,
+  processIdentity,
+  readRunning,
+  stateDirectoryAt,
+  uninstallService,
+} from '@flotilla/cluster';
 import { type ClusterChoice, chooseLocalState, chooseMachine, chooseRunning } from './choose-cluster.ts';
 
 /** The time that the components get after the pods have stopped. */

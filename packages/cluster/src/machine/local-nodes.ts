@@ -76,7 +76,11 @@ export async function stopLocalNode(
 }
 
 /** Resolves when the node is Ready. @throws OperatingError `NODE_NOT_FOUND` */
-export async function startLocalNode(name: string, context: LocalNodeContext, report: PodWait['report']): Promise<void> {
+export async function startLocalNode(
+  name: string,
+  context: LocalNodeContext,
+  report: PodWait['report'],
+): Promise<void> {
   const { running } = context;
   requireNode(running, name);
   // With `restart: never`, the supervisor would leave a process that has died as it is.

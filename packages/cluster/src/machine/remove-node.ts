@@ -65,7 +65,12 @@ export async function removeLocalNode(
   const isLocal = localNodeNames(running).includes(name);
   if (isLocal) {
     if (!force && !readNodeChanges(state).stopped.includes(name)) await drainNode(api, name, context);
-    await stopLocalNode(name, { ...context, api, running }, { ...context, kill: new AbortController().signal }, 'removed');
+    await stopLocalNode(
+      name,
+      { ...context, api, running },
+      { ...context, kill: new AbortController().signal },
+      'removed',
+    );
     context.report(`stopped ${name}; \`node add ${name}\` brings it back`);
   }
   if (readNodeChanges(state).removed.includes(name)) await revokeLocalKeys(api, state, name);

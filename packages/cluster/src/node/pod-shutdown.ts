@@ -83,8 +83,10 @@ export async function openPodShutdown(directories: readonly string[], wait: PodW
       for (const { socket } of kubelets) socket.destroy();
       const statuses = kubelets.map(({ status }) => status);
       const killed = statuses.flatMap((status) => (status?.type === 'done' ? status.killed : []));
-      if (killed.length > 0) wait.report(`killed ${countPods(killed)} that had not exited: ${killed.sort().join(', ')}`);
-      for (const status of statuses) if (status?.type === 'failed') wait.report(`failed to stop pods: ${status.message}`);
+      if (killed.length > 0)
+        wait.report(`killed ${countPods(killed)} that had not exited: ${killed.sort().join(', ')}`);
+      for (const status of statuses)
+        if (status?.type === 'failed') wait.report(`failed to stop pods: ${status.message}`);
       return statuses.every((status) => status?.type === 'done');
     },
   };

@@ -110,7 +110,10 @@ export function createNodeShutdown(options: NodeShutdownOptions): NodeShutdown {
     async closeAndKeepPods() {
       await pods.close();
       try {
-        writeKeptPods(dataDirectory, (await runningPods()).flatMap(({ pod }) => pod ?? []));
+        writeKeptPods(
+          dataDirectory,
+          (await runningPods()).flatMap(({ pod }) => pod ?? []),
+        );
       } catch (error) {
         logger.warn('failed to record the pods that keep running', { reason: messageOf(error) });
       }

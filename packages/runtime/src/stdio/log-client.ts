@@ -119,7 +119,9 @@ export class LogClient {
     const { signal } = this.#closed;
     while (!signal.aborted) {
       try {
-        await this.#serve((await connectIfListening(join(directory, socketName))) ?? (await startLogProcess(this.#options)));
+        await this.#serve(
+          (await connectIfListening(join(directory, socketName))) ?? (await startLogProcess(this.#options)),
+        );
         if (!signal.aborted) logger.warn('the log process exited; restarting it');
         await sleep(clock, restartDelayMs, signal);
       } catch (error) {
