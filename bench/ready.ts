@@ -63,7 +63,7 @@ function emptyPlace(scope: Teardown): Place {
   const [cwd, commands] = [join(project, 'empty'), join(project, 'node_modules', '.bin')];
   for (const directory of [cwd, commands]) mkdirSync(directory, { recursive: true });
   symlinkSync(flotillaCommand, join(commands, 'flotilla'));
-  return { cwd, env: { ...process.env, TMPDIR: project } };
+  return { cwd, env: { ...process.env, TMPDIR: project, XDG_STATE_HOME: join(project, 'state') } };
 }
 
 function startWithoutConfig(place: Place): Promise<Start> {

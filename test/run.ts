@@ -51,13 +51,14 @@ function withForbiddenSkips(file: string, outcome: Outcome): FileResult {
   return { ...outcome, file, failures: [...outcome.failures, ...forbidden] };
 }
 
-/** `flotilla up` lists each cluster in `$XDG_STATE_HOME`. Each file gets its own, open to the users that it runs clusters as. */
+/** `flotilla up` keeps its clusters in `$XDG_STATE_HOME`. Each file gets its own, open to the users that it runs clusters as. */
 async function withStateHome(run: (env: NodeJS.ProcessEnv) => Promise<Outcome>): Promise<Outcome> {
   const home = mkdtempSync(join(tmpdir(), 'flotilla-state-home-'));
-  mkdirSync(join(home, 'flotilla/clusters'), { recursive: true });
+  const shared = ['clusters', 'projects'].map((name) => join(home, 'flotilla', name));
+  for (const path of shared) mkdirSync(path, { recursive: true });
   for (const path of ['.', 'flotilla']) chmodSync(join(home, path), 0o711);
-  chmodSync(join(home, 'flotilla/clusters'), 0o777);
-  return run({ ...env, XDG_STATE_HOME: home }).finally(() => rmSync(home, { recursive: true }));
+  for (const path of shared) chmodSync(path, 0o777);
+  return run({ ...env, XDG_STATE_HOME: home }).finally(() => rmSync(home, { recursive: true, maxRetries: 3 }));
 }
 
 console.log(`running ${files.length} files with ${settings}`);

@@ -14,10 +14,10 @@ jobs:
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: npm install --global ./vendor/flotilla-0.1.0.tgz
       - run: flotilla up --detach
-      - run: echo "KUBECONFIG=$PWD/.flotilla/single/kubeconfig" >> "$GITHUB_ENV"
+      - run: echo "KUBECONFIG=$(flotilla kubeconfig --path)" >> "$GITHUB_ENV"
       - run: kubectl apply -f deploy/
       - run: kubectl wait --for=condition=Available deployment --all --timeout=60s
       - if: failure()
-        run: kubectl get pods,events -A; tail -n 50 .flotilla/single/logs/*
+        run: kubectl get pods,events -A; tail -n 50 "$(dirname "$KUBECONFIG")"/logs/*
       - if: always()
         run: flotilla down

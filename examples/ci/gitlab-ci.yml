@@ -14,6 +14,8 @@ cluster:
     - curl --fail --retry 20 --retry-all-errors "$(flotilla url web)"
   after_script:
     - flotilla down
+    # GitLab collects artifacts only from the project, and the state is outside of it.
+    - cp -r "$(dirname "$(flotilla kubeconfig --path)")/logs" flotilla-logs
   artifacts:
     when: on_failure
-    paths: [.flotilla/single/logs]
+    paths: [flotilla-logs]

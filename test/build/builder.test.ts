@@ -232,7 +232,12 @@ COPY --parents **/main.go /go/`,
   });
 
   await t.test("nor is a cluster's state", async (t) => {
-    const files = { '.flotilla/ca.key': 'CANARY', 'sub/.flotilla/ca.key': 'CANARY', '.dockerignore': '!**/*.key' };
+    const files = {
+      '.flotilla/ca.key': 'CANARY',
+      '.local/state/flotilla/ca.key': 'CANARY',
+      'sub/.flotilla/ca.key': 'CANARY',
+      '.dockerignore': '!**/*.key',
+    };
     t.notMatch(textsOf(await build({ ...files, Dockerfile: 'FROM scratch\nCOPY . /' })), 'CANARY');
   });
 

@@ -57,7 +57,7 @@ const skip = fullSizeOnly.skip || hostsMissing() || missingTools('make', 'curl',
 
 t.test('`make up` starts three nodes and a web server', { skip }, async (t) => {
   const host = await (await openHosts(t)).add('laptop');
-  // The links keep the state out of this clone, which other tests use: it must not be rebuilt.
+  // The links keep the project's pointer out of this clone, which other tests use: it must not be rebuilt.
   const script = 'mkdir /var/lib/clone; cd /var/lib/clone; ln -s "$0"/* .; HOME=$PWD exec make --assume-old=build up';
   const [, url = ''] = await host.start(['sh', '-ec', script, root]).printed(/^Service web: (\S+)/m);
   t.match(await host.sh('curl -sSf --retry 60 --retry-delay 1 --retry-all-errors "$1"', url), /^hello from web-/);

@@ -12,7 +12,7 @@ const { directory, remove } = await installPackage([]);
 t.teardown(remove);
 
 const askKubelets =
-  'printf "kubelets: "; for n in 1 2 3; do kubectl --kubeconfig .flotilla/local/kubeconfig get --raw /api/v1/nodes/node-$n/proxy/healthz; done';
+  'file=$(npx flotilla kubeconfig --path); printf "kubelets: "; for n in 1 2 3; do kubectl --kubeconfig "$file" get --raw /api/v1/nodes/node-$n/proxy/healthz; done';
 
 const releases = readdirSync(join(repository, '.node')).toSorted();
 t.ok(releases.length >= 4, `releases: ${releases.join(', ')}`);

@@ -99,7 +99,8 @@ t.test('the packed package', async (t) => {
       t.comment(/Cluster single is up after .* s/.exec(stdout)?.[0]);
       t.equal(stdout.match(/^node-\d +Ready /gm)?.length, 1, stdout);
       t.match(stdout, /cluster single is down/);
-      t.strictSame(await readdir(empty), ['.flotilla'], 'its state is all that it leaves');
+      const left = (await readdir(empty, { recursive: true })).toSorted();
+      t.strictSame(left, ['.flotilla', '.flotilla/.gitignore', '.flotilla/project-id'], 'it leaves only a pointer');
     },
   );
 

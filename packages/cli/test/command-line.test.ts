@@ -4,9 +4,17 @@ import t from 'tap';
 
 const command = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
 
+/** Defines `cluster NAME`, which gives the project in the working directory a cluster, and sets `$base` to where that is. */
+const clusterFunction = `cluster() {
+  base=$XDG_STATE_HOME/flotilla/projects/0123456789abcdef
+  mkdir -p "$base/$1"/{pki/store,logs}
+  echo "{\\"path\\": \\"$(pwd -P)\\"}" >"$base/project.json"
+}`;
+
 function bash(script: string): string {
   const flotilla = `flotilla() { "${process.execPath}" "${command}" "$@"; }`;
-  return spawnSync('bash', ['-c', `exec 2>&1; ${flotilla}; ${script}`], { encoding: 'utf8' }).stdout;
+  return spawnSync('bash', ['-c', `exec 2>&1; ${flotilla}; ${clusterFunction}; ${script}`], { encoding: 'utf8' })
+    .stdout;
 }
 
 void t.test('bash completes commands, flags and their choices', (t) => {
@@ -25,7 +33,7 @@ void t.test('bash completes commands, flags and their choices', (t) => {
 });
 
 void t.test("the names of a project's clusters are completed", (t) => {
-  const script = `home=$(mktemp -d); cd "$home"; mkdir -p .flotilla/mine/{pki/store,logs}
+  const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
     for words in down 'get --cluster' 'image load --name'; do flotilla __complete -- $words m; done; rm -r "$home"`;
   t.equal(bash(script), 'mine\nmine\n');
   t.end();
@@ -48,17 +56,17 @@ void t.test("minikube's commands lead to ours, and a laptop's user is not sent t
 });
 
 void t.test('`destroy` finds no cluster beyond its project', (t) => {
-  const script = `home=$(mktemp -d); cd "$home"
-    mkdir -p .flotilla/mine/{pki/store,logs} plain/src clone/{.git,src} destroyed/{.flotilla,src}
-    for project in plain clone destroyed; do (cd $project/src; flotilla destroy); done; rm -r "$home"`;
+  const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
+    mkdir -p plain/src clone/{.git,src} destroyed/{.flotilla,src}
+    for project in plain clone destroyed; do (cd $project/src; flotilla destroy 2>&1 | head -1); done; rm -r "$home"`;
   t.match(bash(script), /would remove cluster mine.*\n.*no local cluster.*\n.*no local cluster/);
   t.end();
 });
 
 void t.test('a plain `up` prefers a cluster to its backup', (t) => {
-  const script = `home=$(mktemp -d); cd "$home"; mkdir -p .flotilla/mine/{pki/store,logs}
-    echo '{"sequence":1,"config":"/gone.yaml"}' >.flotilla/mine/up.json
-    cp -a .flotilla/{mine,backup}; echo 1@elsewhere >.flotilla/backup/origin; flotilla up; rm -r "$home"`;
+  const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
+    echo '{"sequence":1,"config":"/gone.yaml"}' >$base/mine/up.json
+    cp -a $base/{mine,backup}; echo 1@elsewhere >$base/backup/origin; flotilla up; rm -r "$home"`;
   t.match(bash(script), /give --name mine /);
   t.end();
 });

@@ -34,6 +34,9 @@ interface Result {
 
 interface Place {
   readonly directory: string;
+  readonly env: NodeJS.ProcessEnv;
+  /** A path in the state directory of the cluster `test`. */
+  state(path: string): string;
   run(...args: string[]): Promise<Result>;
   /** Writes a file into the directory. */
   write(name: string, content: string): void;
@@ -53,9 +56,15 @@ function freshPlace(t: Tap): Place {
   // No component may take a comma in a path for a list separator.
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-up,-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  const env = { ...process.env, KUBECONFIG: '' };
+  const env = { ...process.env, KUBECONFIG: '', XDG_STATE_HOME: directory };
+  const state = (path: string): string => {
+    const id = readText(join(directory, '.flotilla/project-id')).trim();
+    return join(directory, 'flotilla/projects', id, 'test', path);
+  };
   return {
     directory,
+    env,
+    state,
     run: (...args) =>
       new Promise((resolve) => {
         const options = { cwd: directory, env, timeout: neverMs };
@@ -64,8 +73,7 @@ function freshPlace(t: Tap): Place {
         });
       }),
     write: (name, content) => writeFileSync(join(directory, name), content),
-    running: () =>
-      JSON.parse(readFileSync(join(directory, '.flotilla/test/running.json'), 'utf8')) as ReturnType<Place['running']>,
+    running: () => JSON.parse(readFileSync(state('running.json'), 'utf8')) as ReturnType<Place['running']>,
   };
 }
 
@@ -127,9 +135,10 @@ interface Supervisor {
 }
 
 /** `flotilla up` in the foreground; ends with the test. */
-function supervise(t: Tap, { directory }: Place, ...args: readonly string[]): Supervisor {
+function supervise(t: Tap, place: Place, ...args: readonly string[]): Supervisor {
   const supervisor = spawn(process.execPath, [command, 'up', '--config', 'test.yaml', ...args], {
-    cwd: directory,
+    cwd: place.directory,
+    env: place.env,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   t.teardown(() => supervisor.kill('SIGKILL'));
@@ -153,15 +162,14 @@ function supervise(t: Tap, { directory }: Place, ...args: readonly string[]): Su
           return output.includes(text);
         });
       } catch (error) {
-        throw new Error(`${messageOf(error)}\n${output}\n${endsOfLogs(directory)}`, { cause: error });
+        throw new Error(`${messageOf(error)}\n${output}\n${endsOfLogs(place.state('logs'))}`, { cause: error });
       }
     },
     ended,
   };
 }
 
-function endsOfLogs(directory: string): string {
-  const logs = join(directory, '.flotilla/test/logs');
+function endsOfLogs(logs: string): string {
   if (!existsSync(logs)) return 'no logs';
   return readdirSync(logs)
     .map((name) => `${name}:\n${readText(join(logs, name)).slice(-2000)}`)
@@ -200,9 +208,9 @@ void t.test(
     t.equal(up.code, 0, up.stderr);
     t.match(
       up.stdout,
-      /brain-1 is ready on 127\.0\.0\.1:\d+[^]*ready: elected, serving[^]*pod\/hello created[^]*export KUBECONFIG=\$PWD\/\.flotilla\/test\/kubeconfig/,
+      /brain-1 is ready on 127\.0\.0\.1:\d+[^]*ready: elected, serving[^]*pod\/hello created[^]*export KUBECONFIG=\$PWD\/flotilla\/projects\/\w+\/test\/kubeconfig/,
     );
-    t.equal(statSync(join(place.directory, '.flotilla/test/kubeconfig')).mode & 0o777, 0o600);
+    t.equal(statSync(place.state('kubeconfig')).mode & 0o777, 0o600);
 
     const second = await place.run('up', '--config', 'test.yaml', '--nodes', '3');
     t.match(second, {
@@ -225,7 +233,7 @@ void t.test(
     const { stdout: listed } = await place.run('get', 'pods,nodes', '-o', 'yaml');
     t.has(parse(listed), { kind: 'List', items: [hello, { kind: 'Node' }] });
     t.notMatch(listed, /managedFields/);
-    place.write('as.yaml', stringify(parse(readText(join(place.directory, '.flotilla/test/kubeconfig')))));
+    place.write('as.yaml', stringify(parse(readText(place.state('kubeconfig')))));
     t.match(await place.run('get', 'nodes', '--kubeconfig', 'as.yaml'), { code: 0, stdout: /node-1/ });
     const why = await place.run('why', 'hello');
     t.match(why.stdout, /^default\/hello is on node-1\. If it were scheduled now:\n\nNODE +TOTAL/, why.stderr);
@@ -250,7 +258,7 @@ void t.test(
     t.same(processesOf(place.directory), [], 'no process is left');
     t.match(await place.run('status'), {
       code: 1,
-      stderr: /no cluster is up in \.flotilla: `\S+flotilla\.js up` starts one/,
+      stderr: /no cluster is up in the project \S+: `\S+flotilla\.js up` starts one/,
     });
 
     const again = await place.run('up', '--config', 'test.yaml', '--detach');
@@ -279,7 +287,7 @@ void t.test(
       'scheduler-1',
     ]);
 
-    const pki = join(place.directory, '.flotilla/test/nodes/node-1/pki');
+    const pki = place.state('nodes/node-1/pki');
     await until('certificates of its own for the node', () =>
       ['client', 'server'].every((use) => existsSync(join(pki, `kubelet-${use}-current.pem`))),
     );
@@ -398,7 +406,7 @@ void t.test('a data directory of another cluster is refused, with the way out', 
   t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
   t.equal((await place.run('down')).code, 0);
   // The same cluster with other first ports is another one to its members.
-  for (const file of ['drawn.json', 'first-ports.json']) rmSync(join(place.directory, '.flotilla/test', file));
+  for (const file of ['drawn.json', 'first-ports.json']) rmSync(place.state(file));
   const foreign = await place.run('up', '--config', 'test.yaml', '--detach');
   t.equal(foreign.code, 1);
   t.match(foreign.stderr, /^flotilla: brain-1: .*brain-1/);
@@ -428,10 +436,10 @@ void t.test(
       stderr:
         /^flotilla: the store of cluster test began in clear text, .* write `tls: false` below `brain:` in test\.yaml/,
     });
-    rmSync(join(place.directory, '.flotilla/test'), { recursive: true });
+    rmSync(place.state(''), { recursive: true });
     t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
     t.match(place.running().brainEndpoints, [/^https:/]);
-    const variables = join(place.directory, '.flotilla/test/etcdctl.env');
+    const variables = place.state('etcdctl.env');
     t.equal(statSync(variables).mode & 0o777, 0o600);
     t.match(readFileSync(variables, 'utf8'), place.running().brainEndpoints[0]);
   },

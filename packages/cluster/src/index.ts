@@ -34,6 +34,17 @@ export { addons } from './plan/addons.ts';
 export { catalog, loadComponent, planComponents } from './plan/catalog.ts';
 export type { CatalogEntry } from './plan/entry.ts';
 export type { ComponentPlan } from './plan/planning.ts';
+export { claimProject, releaseProject } from './project/claim-project.ts';
+export { type ProjectConflict, isConflict } from './project/match-project.ts';
+export { pointerFile, writePointer } from './project/pointer.ts';
+export { type ProjectClusters, findProjectClusters, listedClusters } from './project/project-clusters.ts';
+export {
+  type Project,
+  hasState,
+  hasUnfinishedMigration,
+  projectOfCluster,
+  projectsDirectory,
+} from './state/state-home.ts';
 export type { ClusterSpec } from './spec.ts';
 export { contextNameOf } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
@@ -52,15 +63,15 @@ export {
 export {
   type StateDirectory,
   defaultMachineState,
-  defaultStateBase,
+  isLocalCluster,
   machineRunDirectory,
   prepareStateDirectory,
+  projectMarker,
   stateDirectory,
   stateDirectoryAt,
 } from './state/state-directory.ts';
 export { machineTimings } from './config/machine-spec.ts';
 export { tuneForSupervisor } from './components/v8-flags.ts';
-export { listedClusters } from './user/cluster-list.ts';
 export {
   installService,
   mergeKubeconfig,

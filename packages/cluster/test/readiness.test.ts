@@ -2,7 +2,7 @@ import { createManualClock } from '@flotilla/base';
 import { untilStarted } from '@flotilla/cluster';
 import t from 'tap';
 
-const logs = '.flotilla/test/logs/*';
+const logs = 'state/test/logs/*';
 
 void t.test('what has not started after a minute is named, with its logs', async (t) => {
   const clock = createManualClock();

@@ -1,5 +1,6 @@
 /** Linux primitives: processes, signals, user namespaces, mounts, atomic files. */
 export { blockIoOf } from './block-io.ts';
+export { copyTree, digestTree } from './copy-tree.ts';
 export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';
 export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
 export { readJson, writeAtomically, writeJson } from './atomic-file.ts';

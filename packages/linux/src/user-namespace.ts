@@ -70,14 +70,22 @@ export function newUserNamespaceArgs(): readonly string[] {
   return ['--user', '--map-root-user', ...(hasSubordinateIds() ? ['--map-auto'] : [])];
 }
 
+function canUnshare(...flags: readonly string[]): boolean {
+  const argv = ['unshare', '--user', '--map-root-user', ...flags, 'true'];
+  return runProgramSync(argv, { env: toolEnvironment() }).code === 0;
+}
+
+/** Whether this user may create a user namespace, with or without subordinate ids. */
+export function hasUserNamespaces(): boolean {
+  return process.platform === 'linux' && canUnshare();
+}
+
 /**
  * Only a trial shows whether the range, the uidmap programs and a recent `unshare` (util-linux 2.38) are all present.
  */
 export function hasSubordinateIds(): boolean {
-  const works = (...flags: readonly string[]): boolean =>
-    runProgramSync(['unshare', '--user', '--map-root-user', ...flags, 'true'], { env: toolEnvironment() }).code === 0;
   // Where the kernel refuses the namespace, the helper of `--map-auto` in util-linux 2.38 waits for ever.
-  mapsSubordinateIds ??= process.platform === 'linux' && works() && works('--map-auto');
+  mapsSubordinateIds ??= hasUserNamespaces() && canUnshare('--map-auto');
   return mapsSubordinateIds;
 }
 

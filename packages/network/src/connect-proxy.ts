@@ -25,11 +25,14 @@ export interface ConnectProxy {
 /** The longest socket path that Linux accepts. */
 const pathMaxBytes = 107;
 
-/** A path that is too long for a socket, even from the working directory, is replaced by one in a private temporary directory. */
+/**
+ * A path that is too long for a socket is given relative to the working directory if it lies below that, and is otherwise
+ * replaced by one in a private temporary directory. A path with `..` would break when the working directory is moved.
+ */
 function placeSocket(wanted: string): { readonly socketPath: string; readonly cleanup?: CleanupHook } {
-  const socketPath = [relative(process.cwd(), wanted), wanted]
-    .sort((a, b) => a.length - b.length)
-    .find((path) => Buffer.byteLength(path) <= pathMaxBytes);
+  const socketPath = [wanted, relative(process.cwd(), wanted)].find(
+    (path) => !path.startsWith('../') && Buffer.byteLength(path) <= pathMaxBytes,
+  );
   if (socketPath !== undefined) return { socketPath };
   const directory = mkdtempSync('/tmp/flotilla-');
   return { socketPath: join(directory, basename(wanted)), cleanup: registerCleanupHook('rm -r "$1"', [directory]) };

@@ -2,7 +2,12 @@
 export { checkContainerd, endContainerdPods, openContainerdRuntime } from './containerd/open-containerd.ts';
 export { ignoredFieldsOf, rejectedFieldsOf } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
-export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespaces/kept-namespaces.ts';
+export {
+  endKeptNamespaces,
+  findKeptNamespaces,
+  hasKeptNamespaces,
+  keepNamespaces,
+} from './namespaces/kept-namespaces.ts';
 export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';
 export { createStepRunner } from './sandbox/step-runner.ts';
 export { endStandaloneSandbox, openStandaloneSandbox } from './sandbox/standalone.ts';

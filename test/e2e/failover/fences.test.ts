@@ -28,7 +28,7 @@ const storeKey = '/registry/endpointslices/default/guarded';
 const shape = { brains: 1, apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
 
 async function openClient(t: Teardown, cluster: Cluster, address: string): Promise<ApiClient> {
-  const credential = await loadKubeconfig(join(cluster.directory, '.flotilla/e2e/kubeconfigs/controllers'));
+  const credential = await loadKubeconfig(join(cluster.state, 'kubeconfigs/controllers'));
   const client = createApiClient({ ...credential, server: `https://${address}`, transport: 'grpc' });
   t.teardown(() => client.close());
   return client;

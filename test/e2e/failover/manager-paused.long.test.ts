@@ -27,7 +27,7 @@ interface ManagerOptions {
 
 function startManager(t: Test, cluster: Cluster, { identity, address, ttlSeconds }: ManagerOptions): Manager {
   const script = fileURLToPath(new URL('reporting-manager.js', import.meta.url));
-  const kubeconfig = join(cluster.directory, '.flotilla/e2e/kubeconfigs/controllers');
+  const kubeconfig = join(cluster.state, 'kubeconfigs/controllers');
   const child = fork(script, [kubeconfig, `https://${address}`, identity, String(ttlSeconds)]);
   const reports: Report[] = [];
   child.on('message', (message) => void reports.push(message as Report));

@@ -70,22 +70,27 @@ await t.test('a named cluster', { skip: whereAllowed.skip || missingTools('kubec
     await untilPrints('kubectl logs client', /hello/);
     t.match(await sh('kubectl get pod web'), /Running +0 /);
     await t.rejects(sh('cd; flotilla down demo'), /add:\n +--state-dir shop\/\.flotilla --cluster demo\n/);
-    t.match(await sh('cd /; flotilla list'), /\ndemo +up +2 +no +flotilla-shop-demo-\w+ +\S+shop\/\.flotilla$/);
+    t.match(
+      await sh('cd /; flotilla list'),
+      /\ndemo +up +2 +no +flotilla-shop-demo-\w+ +\S+\/shop +\S+\/projects\/\w+$/,
+    );
   });
 
-  await t.test('stops when it is moved, comes back with a plain `up`, and refuses other members', async (t) => {
-    await sh('kubectl label node node-1 own=yes; flotilla node stop node-2');
-    await sh(`cd; mv shop store; echo "${configWith('{ labels: { disk: ssd } }')}" >store/c.yaml`);
-    directory = 'store/src';
-    await untilPrints('cat ../.flotilla/demo/logs/up.log', /was moved or removed/);
-    await untilPrints('flotilla list', /demo +down/);
-    await t.rejects(sh('flotilla up --members 3 --nodes 1 --detach'), /start it with --members 1/);
-    t.match(await sh('flotilla up --detach'), /stopped until `node start`: node-2[^]*Cluster demo is up after/);
-    const { metadata, spec } = await node('node-1');
-    t.has(metadata.labels, { own: 'yes', disk: 'ssd' });
-    t.notMatch(JSON.stringify([metadata.labels, spec?.taints]), /db"/);
-    t.equal(await sh('cd; KUBECONFIG=.kube/config flotilla node start node-2'), 'node node-2 is Ready');
-  });
+  await t.test(
+    'is found in its renamed project, comes back with a plain `up`, and refuses other members',
+    async (t) => {
+      await sh('kubectl label node node-1 own=yes; flotilla node stop node-2');
+      await sh(`cd; mv shop store; echo "${configWith('{ labels: { disk: ssd } }')}" >store/c.yaml`);
+      directory = 'store/src';
+      t.match(await sh('flotilla down; flotilla list'), /demo +down,orphaned/);
+      await t.rejects(sh('flotilla up --members 3 --nodes 1 --detach'), /start it with --members 1/);
+      t.match(await sh('flotilla up --detach'), /stopped until `node start`: node-2[^]*Cluster demo is up after/);
+      const { metadata, spec } = await node('node-1');
+      t.has(metadata.labels, { own: 'yes', disk: 'ssd' });
+      t.notMatch(JSON.stringify([metadata.labels, spec?.taints]), /db"/);
+      t.equal(await sh('cd; KUBECONFIG=.kube/config flotilla node start node-2'), 'node node-2 is Ready');
+    },
+  );
 
   await t.test('is forgotten after `destroy`', async (t) => {
     t.match(await sh('flotilla destroy --name demo --yes; flotilla list'), /No clusters/);

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
@@ -26,7 +26,7 @@ await t.test('the development loop', whereAllowed, async (t) => {
   const env = {
     HOME: home,
     PATH: `${home}:${process.env['PATH']}`,
-    KUBECONFIG: join(home, '.flotilla/single/kubeconfig'),
+    KUBECONFIG: '',
   };
   const options = { ...user, cwd: home, env };
   const flotilla = async (line: string): Promise<string> => {
@@ -52,7 +52,8 @@ await t.test('the development loop', whereAllowed, async (t) => {
     write('deploy/z/namespace.yaml', '{ apiVersion: v1, kind: Namespace, metadata: { name: shop } }');
     cpSync(example('controller/greeting-kind.yaml'), join(home, 'deploy/z/kind.yaml'));
     t.match(await flotilla('up --detach --manifests deploy'), 'is up after');
-    const log = join(home, '.flotilla/single/logs/up.log');
+    env.KUBECONFIG = (await flotilla('kubeconfig --path')).trim();
+    const log = join(dirname(env.KUBECONFIG), 'logs/up.log');
     await until('the custom resource is applied', () =>
       readFileSync(log, 'utf8').includes('applied deploy/greeting.yaml'),
     );

@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { seededRandomness } from '@flotilla/base';
@@ -13,6 +13,7 @@ import { seed } from '@flotilla/base/test/support/test-run';
 import { stringify } from 'yaml';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { type Traces, tracesOnMachine } from './own-machine.ts';
+import { stateBaseOfProject } from '../support/project-state.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
 import { until } from '../support/until.ts';
 
@@ -40,10 +41,7 @@ spawnSync('mount', ['-t', 'tmpfs', 'shm', '/dev/shm']);
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-kills-'));
 const user = unprivilegedUser(flotillaCommand);
 const config = join(directory, 'kills.yaml');
-const [images, kubeconfig] = [
-  join(directory, '.local/share/flotilla/images'),
-  join(directory, '.flotilla/kills/kubeconfig'),
-];
+const images = join(directory, '.local/share/flotilla/images');
 const shape = { name: 'kills', ports: 'auto', brain: { members: [{ name: 'brain-1' }] } };
 const rest = { apiServers: [{ name: 'apiserver-1' }], schedulers: 1, controllers: 1, kubelets: [{ name: 'node-1' }] };
 const network = { podRange: '127.20.0.0/16', serviceRange: '127.21.0.0/16', loadBalancerRange: '127.22.0.0/16' };
@@ -52,7 +50,7 @@ give(directory, user);
 const temporary = join(directory, 'tmp');
 mkdirSync(temporary);
 give(temporary, user);
-const env = { ...process.env, HOME: directory, KUBECONFIG: kubeconfig, TMPDIR: temporary };
+const env = { ...process.env, HOME: directory, XDG_STATE_HOME: '', KUBECONFIG: '', TMPDIR: temporary };
 const settings = { ...user, cwd: directory, env };
 const container = {
   name: 'box',
@@ -90,6 +88,8 @@ async function withCluster(use: () => Promise<void>): Promise<void> {
   const ended = once(cluster, 'exit');
   await until('the cluster answers', async () => {
     if (cluster.exitCode !== null) throw new Error('flotilla up ended at once');
+    if (!existsSync(join(directory, '.flotilla/project-id'))) return false;
+    env.KUBECONFIG = join(stateBaseOfProject(directory, env), 'kills/kubeconfig');
     return (await runCommand('kubectl', ['get', 'nodes'], settings)).code === 0;
   });
   await use();

@@ -63,7 +63,7 @@ t.test(
     const stranger = spawn('sleep', ['3600'], unprivilegedUser(flotillaCommand));
     t.teardown(() => void stranger.kill());
     const cluster = await startCluster(t, smallCluster);
-    const state = join(cluster.directory, '.flotilla/e2e');
+    const { state } = cluster;
     let pid = await startPod(cluster);
     for (const damage of sampled([() => '', ofEarlierBoot(stranger.pid ?? 0)], 2)) {
       const supervisor = cluster.running().pid;

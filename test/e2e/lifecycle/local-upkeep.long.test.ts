@@ -24,7 +24,9 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
   const host = await (await openHosts(t)).add('laptop', { movableClock: true });
   writeFileSync(host.path('/var/lib/root/upkeep.yaml'), config);
   const sh = (script: string): Promise<string> =>
-    host.sh(`cd; export KUBECONFIG=.flotilla/upkeep/kubeconfig; ${script}`);
+    host.sh(
+      `cd; state=$(echo ~/.local/state/flotilla/projects/*/upkeep); export KUBECONFIG=$state/kubeconfig; ${script}`,
+    );
   // Programs in Go, such as kubectl, do not see the moved clock.
   const runPod = async (name: string): Promise<void> => {
     const containers = [{ name, image: 'none', command: ['sh', '-c', 'date +%N; exec sleep 100000'] }];
@@ -40,7 +42,7 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     sh(`curl -sk --cert removed.pem "$(grep -o 'https://[^"]*' $KUBECONFIG)/api/v1/nodes/node-2"`);
 
   await t.test('loses a node and its key for good by `node remove`', async (t) => {
-    await sh('cd .flotilla/upkeep/pki; cat kubelet-node-2.crt kubelet-node-2.key >~/removed.pem');
+    await sh('cd $state/pki; cat kubelet-node-2.crt kubelet-node-2.key >~/removed.pem');
     t.match(await sh('flotilla node remove node-2'), /node node-2 is removed/);
     t.match(await asRemovedNode(), /Unauthorized/);
     t.notMatch(await sh('flotilla status'), 'node-2');
@@ -56,7 +58,7 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
   await t.test('works eleven years later, and has restarted no pod', async (t) => {
     await runPod('old');
     const log = await sh('flotilla logs old');
-    const file = host.path('/var/lib/root/.flotilla/upkeep/nodes/node-1/pki/kubelet-server-current.pem');
+    const file = host.path(await sh('echo $state/nodes/node-1/pki/kubelet-server-current.pem'));
     const servingCertificate = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
     await until('the kubelet has requested its serving certificate', () => servingCertificate() !== '');
     const before = servingCertificate();
@@ -71,7 +73,7 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
 
   await t.test('works after the clock was set back to before its creation', fullSizeOnly, async (t) => {
     host.shiftClock(-20 * 366 * 86_400);
-    const token = 'cat $(find -L .flotilla/upkeep/nodes/node-1/pods -name token | head -1)';
+    const token = 'cat $(find -L $state/nodes/node-1/pods -name token | head -1)';
     const asPod = `curl -skf -H "Authorization: Bearer $(${token})" "$(grep -o 'https://[^"]*' copied)/api"`;
     await eventually('logs are served again', async () => (await sh('flotilla logs old --kubeconfig copied')) !== '');
     await eventually("a pod's token is valid again", async () => (await sh(asPod)) !== '');

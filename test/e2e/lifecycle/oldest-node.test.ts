@@ -56,8 +56,8 @@ t.test('a cluster on the oldest Node', { skip }, async (t) => {
 });
 
 /** All ports of a cluster, which it drew. */
-function portsOf({ directory }: Cluster): readonly number[] {
-  const drawn = readFileSync(join(directory, '.flotilla', 'e2e', 'drawn.json'), 'utf8');
+function portsOf({ state }: Cluster): readonly number[] {
+  const drawn = readFileSync(join(state, 'drawn.json'), 'utf8');
   return Object.values(JSON.parse(drawn) as Readonly<Record<string, number>>);
 }
 

@@ -10,6 +10,7 @@ import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
 import { type Output, flotillaCommand, runCommand } from '../support/cluster.ts';
+import { stateBaseOfProject } from '../support/project-state.ts';
 import { missingTools } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
 import { until } from '../support/until.ts';
@@ -53,18 +54,18 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
   let project = join(home, 'old');
   mkdirSync(project);
   for (const directory of [home, project]) give(directory, user);
-  const env = { ...process.env, HOME: home, KUBECONFIG: '' };
-  const run = (line: string, { cwd = project, input = '' } = {}): Promise<Output> =>
-    runCommand(process.execPath, [flotillaCommand, ...line.split(' ')], { ...user, cwd, env, input });
+  const env = { ...process.env, HOME: home, XDG_STATE_HOME: '', KUBECONFIG: '' };
+  const run = (line: string, { input = '' } = {}): Promise<Output> =>
+    runCommand(process.execPath, [flotillaCommand, ...line.split(' ')], { ...user, cwd: project, env, input });
   const flotilla = async (line: string, input = ''): Promise<string> => {
     const { code, stdout, stderr } = await run(line, { input });
     if (code !== 0) throw new Error(`flotilla ${line}: ${stderr}`);
     return stdout;
   };
-  const untilStart = (count: number, cwd = project): Promise<void> =>
+  const untilStart = (count: number, flags = ''): Promise<void> =>
     until(
       `the volume has seen ${count} starts`,
-      async () => (await run('logs db --tail 1', { cwd })).stdout === `${count}\n`,
+      async () => (await run(`logs db --tail 1${flags}`)).stdout === `${count}\n`,
     );
   t.teardown(async () => {
     await run('down');
@@ -74,22 +75,23 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
   await flotilla('up --detach');
   await until('pods are admitted', async () => (await run('apply -f -', { input: database })).code === 0);
   await untilStart(1);
-  const running = readFileSync(join(project, '.flotilla/single/running.json'), 'utf8');
+  const base = stateBaseOfProject(project, env);
+  const running = readFileSync(join(base, 'single/running.json'), 'utf8');
   const { pid, server } = JSON.parse(running) as { readonly pid: number; readonly server: string };
 
   await t.test('a copy of the state runs beside its original, on volumes of its own', async (t) => {
-    const cwd = join(home, 'copy');
+    const [copy, flags] = [join(home, 'copy'), ' --state-dir ../copy'];
     // The store must not change while it is copied.
     process.kill(pid, 'SIGSTOP');
-    await runCommand('unshare', ['--map-root-user', '--map-auto', 'cp', '-a', project, cwd], user);
+    await runCommand('unshare', ['--map-root-user', '--map-auto', 'cp', '-a', base, copy], user);
     process.kill(pid, 'SIGCONT');
     // Its members and its kubelet know the cluster under the old name.
-    renameSync(join(cwd, '.flotilla/single'), join(cwd, '.flotilla/My copy (2)'));
-    t.teardown(() => run('down', { cwd }));
-    t.match(await run('down', { cwd }), { code: 1, stderr: /no cluster is up/ });
-    t.match(await run('up --detach', { cwd }), { code: 0, stderr: /^$/ });
-    await untilStart(2, cwd);
-    t.equal((await run('destroy --yes', { cwd })).code, 0);
+    renameSync(join(copy, 'single'), join(copy, 'My copy (2)'));
+    t.teardown(() => run(`down${flags}`));
+    t.match(await run(`down${flags}`), { code: 1, stderr: /no cluster is up/ });
+    t.match(await run(`up --detach${flags}`), { code: 0, stderr: /^$/ });
+    await untilStart(2, flags);
+    t.equal((await run(`destroy --yes${flags}`)).code, 0);
     t.equal(await flotilla('logs db'), '1\n', "the original's pod was not restarted");
   });
 
@@ -170,13 +172,12 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
   });
 
   await t.test('destroy asks first, and removes only a cluster', async (t) => {
-    const base = join(project, '.flotilla');
     writeFileSync(join(base, 'notes'), '');
     t.match(await run('destroy'), { code: 1, stderr: /would remove cluster single.*--yes/ });
     for (const name of ['notes', '..']) {
       t.match(await run(`destroy ${name} --yes`), { code: 1, stderr: /there is no cluster .*, only single/ });
     }
     t.equal(await flotilla('destroy --yes'), 'cluster single is destroyed\n');
-    t.same(readdirSync(base), ['notes']);
+    t.same(readdirSync(base), ['notes', 'project.json']);
   });
 });

@@ -57,7 +57,10 @@ export async function startFleet(t: Teardown): Promise<Fleet> {
   const joinCommand = await first.sh('flotilla clusters invite');
 
   const shop = siteOf(await hosts.add('shop', { segment: 1 }), machineKubeconfig);
-  const laptop = siteOf(await hosts.add('laptop', { segment: 1 }), '$HOME/.flotilla/single/kubeconfig');
+  const laptop = siteOf(
+    await hosts.add('laptop', { segment: 1 }),
+    '$(echo $HOME/.local/state/flotilla/projects/*/single/kubeconfig)',
+  );
   await Promise.all([startMachine(shop.host, 'init').ready(), laptop.sh('flotilla up --detach')]);
   const children = { shop, laptop, real: siteOf(plane.host, adminKubeconfig) };
   const firewall = `table inet firewall { chain input { type filter hook input priority -10;

@@ -25,7 +25,7 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
   const laptop = await hosts.add('laptop');
   const projectOf = (name: string, wantedUid: number) => {
     const { uid = 0 } = unprivilegedUser(flotillaCommand, wantedUid);
-    const become = `cd /var/lib/${name}; export HOME=$PWD KUBECONFIG=$PWD/.flotilla/single/kubeconfig
+    const become = `cd /var/lib/${name}; export HOME=$PWD; export KUBECONFIG=$(echo $HOME/.local/state/flotilla/projects/*/single/kubeconfig)
       exec setpriv --reuid=${uid} --regid=${uid} --clear-groups sh -ec "$@"`;
     return { uid, sh: (script: string, ...args: readonly string[]) => laptop.sh(become, script, 'sh', ...args) };
   };
@@ -40,6 +40,7 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
   await laptop.sh(`install -d -o ${first.uid} /var/lib/first`);
   await first.sh(
     `flotilla up --detach
+    export KUBECONFIG=$(flotilla kubeconfig --path)
     kubectl create deployment web --image=none -- "$@"
     kubectl expose deployment web --type=LoadBalancer --port=80
     kubectl label node node-1 disk=fast
@@ -85,7 +86,7 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
   await laptop.sh(`ip route add 10.244.0.0/24 via 192.0.2.1 table 52`);
   const network = { serviceRange: '172.20.0.0/24', nodeRange: '172.21.0.0/24', hostPorts: [5432] };
   const moved = await copy.sh(
-    'echo "$1" >single.yaml; flotilla up --detach --config ./single.yaml',
+    'echo "$1" >single.yaml; flotilla up --adopt --detach --config ./single.yaml',
     JSON.stringify({ network }),
   );
 

@@ -20,6 +20,7 @@ import { codeOf } from '@flotilla/base';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
+import { stateBaseOfProject } from '../support/project-state.ts';
 import { missingTools } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
 
@@ -97,12 +98,12 @@ for (const [config = '', runtime, userName] of sized({ small, full: all })) {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-fds-'));
     const user = userName === 'root' ? {} : unprivilegedUser(flotillaCommand);
     give(directory, user);
-    const state = join(directory, '.flotilla', config === 'local.yaml' ? 'local' : 'single');
     // Without a temporary directory the sandbox's trial pod fails, and `up` falls back to the process runtime.
     const env = {
       ...process.env,
       HOME: directory,
-      KUBECONFIG: join(state, 'kubeconfig'),
+      XDG_STATE_HOME: '',
+      KUBECONFIG: '',
       ...(runtime === 'process' && { TMPDIR: '/nonexistent' }),
     };
     const options = { ...user, cwd: directory, env };
@@ -128,6 +129,8 @@ for (const [config = '', runtime, userName] of sized({ small, full: all })) {
     closeSync(secret);
     const [stderr] = await Promise.all([up.stderr && text(up.stderr), once(up, 'exit')]);
     if (up.exitCode !== 0) throw new Error(`flotilla up failed: ${stderr}`);
+    const state = join(stateBaseOfProject(directory, env), config === 'local.yaml' ? 'local' : 'single');
+    env.KUBECONFIG = join(state, 'kubeconfig');
 
     await kubectl(['apply', '-f', '-'], JSON.stringify(pod));
     await kubectl(['wait', '--for=condition=Ready', '--timeout=120s', 'pod/fds']);

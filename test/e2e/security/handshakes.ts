@@ -29,7 +29,7 @@ async function shortcutsAt(address: string, files: Readonly<Record<'certificate'
 /** Needs the process runtime, whose kubelet listens on this machine. */
 export async function testHandshakes(t: Test, cluster: Cluster): Promise<void> {
   const { brainEndpoints, storeCredential, apiServers } = cluster.running();
-  const pki = join(cluster.directory, '.flotilla', 'e2e', 'pki');
+  const pki = join(cluster.state, 'pki');
   const admin = { certificate: join(pki, 'admin.crt'), key: join(pki, 'admin.key') };
   const address = 'jsonpath={.status.addresses[0].address}:{.status.daemonEndpoints.kubeletEndpoint.Port}';
   const { stdout: kubelet } = await cluster.kubectl('get', 'node', 'node-1', '-o', address);

@@ -1,4 +1,4 @@
-/** Containers see the machine's /usr. A cluster whose directory lies there, as in `/usr/src/app`, shows them no key all the same. */
+/** Containers see the machine's /usr. A cluster whose state lies there, as in `/usr/src/app`, shows them no key all the same. */
 import { existsSync, mkdirSync } from 'node:fs';
 import t from 'tap';
 import { trySandbox } from '@flotilla/runtime';
@@ -20,7 +20,8 @@ async function whyNot(): Promise<string | false> {
 
 if (process.env['TMPDIR'] === place) {
   await t.test('a pod finds the Node that runs the cluster, and no key, state or home', async (t) => {
-    const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', env: { HOME: `${place}/home` } });
+    const env = { HOME: `${place}/home`, XDG_STATE_HOME: `${place}/state` };
+    const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', env });
     mkdirSync(`${place}/home/.ssh`, { recursive: true });
     const search = `find ${place} -name '*.key' -o -name kubeconfig -o -name .ssh -o -name e2e.yaml; ls /node`;
     t.equal(await outputOf(cluster, 'thief', search), `${cluster.directory}/e2e.yaml\nnode\n`);

@@ -67,7 +67,7 @@ export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> 
     const read = (file: string): string => readFileSync(file, 'utf8');
     const { authority, certificate, key } = storeCredential;
     const ca = read(authority);
-    const pki = join(cluster.directory, '.flotilla', 'e2e', 'pki');
+    const pki = join(cluster.state, 'pki');
     t.ok(await answers(`${endpoint}/health`, { ca, cert: read(certificate), key: read(key) }));
     t.notOk(await answers(`${endpoint}/health`, { ca }), 'without a certificate');
     t.notOk(await answers(`${endpoint.replace('https:', 'http:')}/health`), 'in clear text');

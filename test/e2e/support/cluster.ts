@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
+import { stateBaseOfProject } from './project-state.ts';
 import { give, unprivilegedUser } from './unprivileged.ts';
 import { until } from './until.ts';
 
@@ -113,7 +114,10 @@ export interface Output {
 }
 
 export interface Cluster {
+  /** The project in which `flotilla up` runs, which is also its user's home. */
   readonly directory: string;
+  /** The cluster's state directory. */
+  readonly state: string;
   readonly kubeconfig: string;
   /** The namespace that `kubectl` and the functions of `objects.ts` work in. */
   readonly namespace: string;
@@ -173,15 +177,18 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   const registries = shape.registries === undefined ? [] : ['--registries', shape.registries];
   const configFlags =
     shape.isDefault === true ? registries : ['--config', shape.config ? configFile : (shape.shipped ?? configFile)];
-  const state = join(directory, '.flotilla', shape.isDefault === true ? 'single' : (shape.shipped ?? 'e2e'));
-  const [runningFile, kubeconfig] = [join(state, 'running.json'), join(state, 'kubeconfig')];
+  const clusterName = shape.isDefault === true ? 'single' : (shape.shipped ?? 'e2e');
   writeFileSync(configFile, stringify(shape.config ?? configOf(shape)), { mode: 0o644 });
   give(directory, user);
 
   let supervisor: ChildProcess | undefined;
   let printed = '';
-  const env = { ...process.env, HOME: directory, KUBECONFIG: kubeconfig, ETCDCTL_API: '3' };
-  const running = (): RunningFile => JSON.parse(readFileSync(runningFile, 'utf8')) as RunningFile;
+  const env = { ...process.env, HOME: directory, KUBECONFIG: '', ETCDCTL_API: '3' };
+  let base: string | undefined;
+  const stateDirectory = (): string =>
+    join((base ??= stateBaseOfProject(directory, { ...env, ...shape.env })), clusterName);
+  const running = (): RunningFile =>
+    JSON.parse(readFileSync(join(stateDirectory(), 'running.json'), 'utf8')) as RunningFile;
   const isReady = (): boolean => {
     if (supervisor?.exitCode !== null) throw new Error(`flotilla up ended before the cluster was ready:\n${printed}`);
     try {
@@ -228,12 +235,16 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
 
   t.teardown(async () => {
     await stop();
-    rmSync(directory, { recursive: true, force: true });
+    for (const path of [base ?? [], directory].flat()) rmSync(path, { recursive: true, force: true });
   });
   await start();
+  const state = stateDirectory();
+  const kubeconfig = join(state, 'kubeconfig');
+  env.KUBECONFIG = kubeconfig;
 
   const inNamespace = (namespace: string, flags: readonly string[]): Cluster => ({
     directory,
+    state,
     kubeconfig,
     namespace,
     async createNamespace(name) {

@@ -1,6 +1,6 @@
 /** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { basename, dirname, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import {
   type RunningCluster,
@@ -13,12 +13,21 @@ import {
   machineRunDirectory,
   readRunning,
   shippedConfig,
-  stateDirectory,
+  projectMarker,
+  projectOfCluster,
   readMachineRecord,
   stateDirectoryAt,
 } from '@flotilla/cluster';
 import { ownCommand, pathWord, shellWord, stateFlag } from '../terminal/hints.ts';
-import { entriesOf, localClusters, nearestStateBase } from '../terminal/project.ts';
+import { refuseConflict } from '../terminal/project-conflicts.ts';
+import {
+  clusterName,
+  describePlace,
+  findState,
+  localClusters,
+  nearestStateBase,
+  statesIn,
+} from '../terminal/project.ts';
 
 export interface ClusterChoice {
   readonly stateDir: string;
@@ -26,23 +35,29 @@ export interface ClusterChoice {
   readonly cluster?: string | undefined;
 }
 
-/** @throws OperatingError `NOT_UP`, `AMBIGUOUS_CLUSTER`, `MACHINE_HIDDEN` */
+/** @throws OperatingError `NOT_UP`, `AMBIGUOUS_CLUSTER`, `MACHINE_HIDDEN`, `PROJECT_CONFLICT` */
 export function chooseRunning(choice: ClusterChoice): RunningCluster {
   const name = namedCluster(choice);
   const up = `${ownCommand} up${name === undefined ? '' : flagToStart(name, choice)}${stateFlag(choice.stateDir)}`;
   if (name !== undefined) {
-    const running = readRunning(stateDirectory(name, choice.stateDir).running);
+    const state = findState(choice.stateDir, name);
+    const running = state && readRunning(state.running);
     if (running) return running;
+    refuseConflict(choice.stateDir);
     const elsewhere = otherProjectsHint(choice.stateDir, name);
-    const where = elsewhere === '' ? '' : ` in ${choice.stateDir}`;
+    const where = elsewhere === '' ? '' : ` in ${describePlace(choice.stateDir)}`;
     throw new OperatingError('NOT_UP', `cluster ${name} is not up${where}: \`${up}\` starts it${elsewhere}`);
   }
   refuseIfMachineIsHidden(choice);
   const all = allRunning(choice.stateDir);
   const [only] = all;
   if (!only) {
+    refuseConflict(choice.stateDir);
     const elsewhere = otherProjectsHint(choice.stateDir);
-    throw new OperatingError('NOT_UP', `no cluster is up in ${choice.stateDir}: \`${up}\` starts one${elsewhere}`);
+    throw new OperatingError(
+      'NOT_UP',
+      `no cluster is up in ${describePlace(choice.stateDir)}: \`${up}\` starts one${elsewhere}`,
+    );
   }
   if (all.length === 1) return only;
   const names = all.map(({ cluster }) => cluster).join(', ');
@@ -51,22 +66,29 @@ export function chooseRunning(choice: ClusterChoice): RunningCluster {
 
 /** Further lines for an error: the flags that reach the user's other clusters, if this project has none, or none of that name. */
 export function otherProjectsHint(stateDir: string, name?: string): string {
-  const isMeant = (cluster: string): boolean => cluster === (name ?? cluster);
+  const isMeant = (state: StateDirectory): boolean => name === undefined || clusterName(state) === name;
   if (stateDir !== nearestStateBase || localClusters(stateDir).some(isMeant)) return '';
   const lines = listedClusters()
-    .filter(({ root }) => isMeant(basename(root)))
-    .map(({ root }) => `\n   ${stateFlag(dirname(root))} --cluster ${shellWord(basename(root))}`);
+    .filter(isMeant)
+    .map((state) => `\n   ${stateFlag(stateDirFor(state))} --cluster ${shellWord(clusterName(state))}`);
   return lines.length === 0 ? '' : `\nFor a cluster of another project, add:${lines.join('')}`;
+}
+
+/** The `--state-dir` that reaches a cluster from anywhere: its project's marker while the project exists. */
+export function stateDirFor(state: StateDirectory): string {
+  const path = projectOfCluster(state)?.path;
+  return path !== undefined && existsSync(path) ? join(path, projectMarker) : dirname(state.root);
 }
 
 /** Like `chooseRunning`, but also finds a cluster that is down, if it is named or the only one. */
 export function chooseLocalState(choice: ClusterChoice): StateDirectory {
   const name = namedCluster(choice);
-  const [first, second] = localClusters(choice.stateDir).filter((one) => one === (name ?? one));
-  return stateDirectory(
-    first !== undefined && second === undefined ? first : chooseRunning(choice).cluster,
-    choice.stateDir,
+  const [first, second] = localClusters(choice.stateDir).filter(
+    (one) => name === undefined || clusterName(one) === name,
   );
+  if (first !== undefined && second === undefined) return first;
+  const { cluster, kubeconfig } = chooseRunning(choice);
+  return findState(choice.stateDir, cluster) ?? stateDirectoryAt(dirname(kubeconfig));
 }
 
 export function namedCluster({ cluster, config }: ClusterChoice): string | undefined {
@@ -74,20 +96,19 @@ export function namedCluster({ cluster, config }: ClusterChoice): string | undef
 }
 
 function flagToStart(name: string, { config, stateDir }: ClusterChoice): string {
-  if (config === undefined && existsSync(stateDirectory(name, stateDir).lastStart)) return ` --name ${name}`;
+  const state = findState(stateDir, name);
+  if (config === undefined && state && existsSync(state.lastStart)) return ` --name ${name}`;
   if ((config ?? configFileOf(name)) === shippedConfig(name)) return ` --config ${name}`;
   if (config !== undefined) return ` --config ${pathWord(config)}`;
   // Older versions did not record a cluster's config.
-  return existsSync(stateDirectory(name, stateDir).root) ? ' --config FILE' : ` --name ${name}`;
+  return state ? ' --config FILE' : ` --name ${name}`;
 }
 
 /** Returns the flags with which other commands find this cluster, each behind a space. */
 export function flagsToChoose({ cluster, stateDir, env }: KubeconfigChoice & { readonly cluster: string }): string {
   const state = stateFlag(stateDir);
   const isHiddenByVariable = state === '' && (env['KUBECONFIG'] ?? '') !== '';
-  const hasNeighbours = entriesOf(stateDir).some(
-    (name) => name !== cluster && existsSync(stateDirectory(name, stateDir).running),
-  );
+  const hasNeighbours = statesIn(stateDir).some((one) => clusterName(one) !== cluster && existsSync(one.running));
   return isHiddenByVariable || hasNeighbours ? `${state} --cluster ${cluster}` : state;
 }
 
@@ -103,7 +124,7 @@ export function runningClusters(choice: KubeconfigChoice): readonly RunningClust
 }
 
 function allRunning(stateDir: string): readonly RunningCluster[] {
-  return entriesOf(stateDir).flatMap((name) => readRunning(stateDirectory(name, stateDir).running) ?? []);
+  return statesIn(stateDir).flatMap((state) => readRunning(state.running) ?? []);
 }
 
 export interface KubeconfigChoice extends ClusterChoice {
@@ -188,7 +209,8 @@ export function kubeconfigOfEnvironment(env: KubeconfigChoice['env']): string | 
 export function remoteKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = namedKubeconfig(choice);
   if (named === undefined || allRunning(choice.stateDir).length > 0) return undefined;
-  return resolve(named).startsWith(`${resolve(choice.stateDir)}/`) ? undefined : named;
+  const places = [resolve(choice.stateDir), ...statesIn(choice.stateDir).map(({ root }) => root)];
+  return places.some((place) => resolve(named).startsWith(`${place}/`)) ? undefined : named;
 }
 
 export function machineKubeconfig(choice: ClusterChoice): string | undefined {

@@ -1,11 +1,20 @@
 /** `flotilla destroy`: stops a local cluster, and removes its state. */
 import { realpathSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
-import { type PodWait, readRunning, removeRegistrations, stateDirectory } from '@flotilla/cluster';
+import {
+  type PodWait,
+  type StateDirectory,
+  projectOfCluster,
+  readRunning,
+  releaseProject,
+  removeRegistrations,
+} from '@flotilla/cluster';
 import { destroyState } from '@flotilla/cluster/maintenance';
-import { pathWord } from '../terminal/hints.ts';
-import { localClusters } from '../terminal/project.ts';
+import { ownCommand, pathWord, shellWord, stateFlag } from '../terminal/hints.ts';
+import { refuseConflict } from '../terminal/project-conflicts.ts';
+import { clusterName, describePlace, localClusters, projectPath } from '../terminal/project.ts';
 import { chooseMachine, otherProjectsHint } from './choose-cluster.ts';
 import { runDown } from './down.ts';
 
@@ -16,11 +25,12 @@ export interface DestroyOptions {
   readonly yes?: boolean;
 }
 
-/** @returns the name of the cluster. @throws OperatingError `NO_CLUSTER`, `AMBIGUOUS_CLUSTER`, `NOT_CONFIRMED`, `STILL_UP` */
+/** @returns the name of the cluster. @throws OperatingError `NO_CLUSTER`, `PROJECT_CONFLICT`, `AMBIGUOUS_CLUSTER`, `NOT_CONFIRMED`, `STILL_UP` */
 export async function runDestroy(options: DestroyOptions, createPodWait: () => PodWait): Promise<string> {
   const { stateDir, yes = false } = options;
-  const cluster = chooseName(options);
-  const state = stateDirectory(cluster, stateDir);
+  const state = chooseState(options);
+  const cluster = clusterName(state);
+  refuseIfNotAdopted(state, stateDir);
   if (!yes)
     await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`);
   if (readRunning(state.running)) await runDown({ stateDir, cluster }, createPodWait());
@@ -28,14 +38,28 @@ export async function runDestroy(options: DestroyOptions, createPodWait: () => P
     process.stderr.write(`Warning: a kubeconfig or a service may still name this cluster: ${messageOf(error)}\n`),
   );
   await destroyState(state, systemClock);
+  const project = projectOfCluster(state);
+  if (project) releaseProject(project);
   return cluster;
 }
 
-function chooseName({ name, stateDir }: DestroyOptions): string {
+/** Only the untrusted pointer connects a renamed project to its clusters, and that is not enough to destroy one. */
+function refuseIfNotAdopted(state: StateDirectory, stateDir: string): void {
+  const [path, recorded] = [projectPath(stateDir), projectOfCluster(state)?.path];
+  if (path === undefined || recorded === undefined || recorded === path) return;
+  const name = shellWord(clusterName(state));
+  const text =
+    `cluster ${name} belongs to ${recorded}, which is gone. If this project was renamed from that, \`${ownCommand} up\` adopts ` +
+    `the cluster. To destroy it as it is: ${ownCommand} destroy ${name}${stateFlag(dirname(state.root))}`;
+  throw new OperatingError('PROJECT_CONFLICT', text);
+}
+
+function chooseState({ name, stateDir }: DestroyOptions): StateDirectory {
   const all = localClusters(stateDir);
-  const [first, second] = all.filter((one) => name === undefined || one === name);
+  const [first, second] = all.filter((one) => name === undefined || clusterName(one) === name);
   if (first !== undefined && second === undefined) return first;
-  const names = all.join(', ');
+  refuseConflict(stateDir);
+  const names = all.map(clusterName).join(', ');
   if (first !== undefined) {
     throw new OperatingError('AMBIGUOUS_CLUSTER', `there are several clusters (${names}): name the one to destroy`);
   }
@@ -44,7 +68,7 @@ function chooseName({ name, stateDir }: DestroyOptions): string {
   const which = name === undefined ? 'local cluster' : `cluster ${name}`;
   throw new OperatingError(
     'NO_CLUSTER',
-    `there is no ${which} in ${stateDir}${others}${machine}${otherProjectsHint(stateDir, name)}`,
+    `there is no ${which} in ${describePlace(stateDir)}${others}${machine}${otherProjectsHint(stateDir, name)}`,
   );
 }
 

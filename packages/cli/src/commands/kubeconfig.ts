@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, join, resolve, sep } from 'node:path';
 import { OperatingError } from '@flotilla/base';
-import { contextNameOf, defaultStateBase, mergeKubeconfig, shellQuote, stateDirectoryAt } from '@flotilla/cluster';
+import { contextNameOf, mergeKubeconfig, projectMarker, shellQuote, stateDirectoryAt } from '@flotilla/cluster';
 import { pathWord } from '../terminal/hints.ts';
 import { type ClusterChoice, chooseLocalState, machineKubeconfig } from './choose-cluster.ts';
 import type { ProgramContext } from './context.ts';
@@ -45,7 +45,7 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
     say('kubectl reads that file after `unset KUBECONFIG`.');
 }
 
-/** Each start overwrites the kubeconfig in a state directory. */
+/** Each start overwrites the kubeconfig in a state directory. Older versions had that in the project. */
 function isGenerated(file: string): boolean {
-  return file.split(sep).includes(defaultStateBase) || existsSync(stateDirectoryAt(dirname(file)).storePki);
+  return file.split(sep).includes(projectMarker) || existsSync(stateDirectoryAt(dirname(file)).storePki);
 }

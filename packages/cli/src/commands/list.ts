@@ -5,11 +5,12 @@ import {
   type StateDirectory,
   contextNameOf,
   listedClusters,
+  projectMarker,
+  projectOfCluster,
   readRunning,
   serviceOf,
-  stateDirectory,
 } from '@flotilla/cluster';
-import { ownCommand } from '../terminal/hints.ts';
+import { ownCommand, shellWord, stateFlag } from '../terminal/hints.ts';
 import { localClusters } from '../terminal/project.ts';
 import { textTable } from '../terminal/text-table.ts';
 
@@ -18,28 +19,40 @@ export interface ListFlags {
   readonly output?: 'json';
 }
 
+const orphanAdvice =
+  'The project of an orphaned cluster is gone. If it was renamed, `up` there adopts the cluster. To remove one with its volumes:';
+
 export function listText({ stateDir, output }: ListFlags): string {
-  const states = [...localClusters(stateDir).map((name) => stateDirectory(name, stateDir)), ...listedClusters()];
+  const states = [...localClusters(stateDir), ...listedClusters()];
   const clusters = [...new Map(states.map((state) => [realpathSync(state.root), state])).values()]
-    .toSorted((a, b) => a.root.localeCompare(b.root))
-    .map(describe);
+    .map(describe)
+    .toSorted(
+      (a, b) => (a.project ?? a.stateDir).localeCompare(b.project ?? b.stateDir) || a.name.localeCompare(b.name),
+    );
   if (output === 'json') return JSON.stringify(clusters, undefined, 2);
   if (clusters.length === 0) return `No clusters. \`${ownCommand} up\` creates one.`;
-  return textTable([
-    ['NAME', 'STATUS', 'NODES', 'SERVICE', 'CONTEXT', 'STATE-DIR'],
+  const table = textTable([
+    ['NAME', 'STATUS', 'NODES', 'SERVICE', 'CONTEXT', 'PROJECT', 'STATE-DIR'],
     ...clusters.map((one) => [
       one.name,
-      one.status,
+      one.orphaned ? `${one.status},orphaned` : one.status,
       String(one.nodes ?? '-'),
       one.service ? 'yes' : 'no',
       one.context,
+      one.project ?? '-',
       one.stateDir,
     ]),
   ]);
+  const removals = clusters
+    .filter(({ orphaned }) => orphaned)
+    .map((one) => `    ${ownCommand} destroy ${shellWord(one.name)}${stateFlag(one.stateDir)}`);
+  return removals.length === 0 ? table : [table, '', orphanAdvice, ...removals].join('\n');
 }
 
 function describe(state: StateDirectory) {
   const running = readRunning(state.running);
+  const base = dirname(state.root);
+  const project = projectOfCluster(state)?.path ?? (basename(base) === projectMarker ? dirname(base) : undefined);
   const phase = running?.ready === true ? 'up' : 'starting';
   return {
     name: basename(state.root),
@@ -47,7 +60,9 @@ function describe(state: StateDirectory) {
     nodes: running?.processes.filter(({ component }) => component === 'kubelet').length,
     service: existsSync(serviceOf(state).file),
     context: contextNameOf(state),
-    stateDir: dirname(state.root),
+    project,
+    orphaned: project !== undefined && !existsSync(project),
+    stateDir: base,
     kubeconfig: state.kubeconfig,
   };
 }

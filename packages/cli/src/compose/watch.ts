@@ -34,6 +34,7 @@ const batchMs = 100;
 const alwaysIgnored = [
   '**/.git',
   '**/.flotilla',
+  '**/.local/state/flotilla',
   '**/*~',
   '**/.*.sw?',
   '**/4913',

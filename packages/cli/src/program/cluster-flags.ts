@@ -12,8 +12,11 @@ export interface KubeFlags extends ClusterChoice {
 }
 
 export function withState(command: Command): Command {
-  const option = new Option('--state-dir <directory>', 'directory for cluster state');
-  return command.addOption(option.default(nearestStateBase, 'the nearest .flotilla, here or above'));
+  const option = new Option(
+    '--state-dir <directory>',
+    "directory that holds the clusters' state; PROJECT/.flotilla stands for that project's clusters",
+  );
+  return command.addOption(option.default(nearestStateBase, "the nearest project's, below $XDG_STATE_HOME/flotilla"));
 }
 
 export function withChoice(command: Command): Command {

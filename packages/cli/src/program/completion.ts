@@ -1,7 +1,7 @@
 /** Shell completion. The scripts ask `flotilla __complete`, which reads the program's own declarations, so they never go stale. */
 import { Argument, type Command, type Option } from 'commander';
 import type { ProgramContext } from '../commands/context.ts';
-import { localClusters, nearestStateBase } from '../terminal/project.ts';
+import { clusterName, localClusters, nearestStateBase } from '../terminal/project.ts';
 
 /** Each passes the words up to the cursor, and gets lines of `WORD<tab>DESCRIPTION`. Without any, it completes file names. */
 const scripts = {
@@ -79,7 +79,7 @@ function wantsCluster({ command, argumentCount, option }: Position): boolean {
 
 function candidates(position: Position, current: string): readonly string[] {
   const { command, argumentCount, option } = position;
-  if (wantsCluster(position) && !current.startsWith('-')) return localClusters(nearestStateBase);
+  if (wantsCluster(position) && !current.startsWith('-')) return localClusters(nearestStateBase).map(clusterName);
   if (option) return option.argChoices ?? [];
   const help = command.createHelp();
   const flag = /^(--[^=]+)=/.exec(current)?.[1];

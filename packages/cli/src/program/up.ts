@@ -1,13 +1,14 @@
 /** The flags of `flotilla up`. */
 import { configFileOf, maxNodes } from '@flotilla/cluster';
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { ProgramContext } from '../commands/context.ts';
 import { detachedVariable, tellParent, upDetached } from '../up/detached.ts';
 import { type StartFlags, startRequestOf } from '../up/request.ts';
 import { takeServiceFlags, upAsService } from '../up/service.ts';
+import { type SettleFlags, refuseToStartEmpty, settleProject, settledBase } from '../up/settle-project.ts';
 import { withState } from './cluster-flags.ts';
 
-interface UpFlags extends StartFlags {
+interface UpFlags extends StartFlags, SettleFlags {
   readonly service?: boolean;
   readonly detach?: boolean;
 }
@@ -33,12 +34,18 @@ export function addUpCommand(program: Command, context: ProgramContext): void {
     .option('--apply <file>', 'manifest to apply once the cluster is ready')
     .option('--detach', 'return when the cluster is ready, and leave it running')
     .option('--service', 'like --detach, and start it again after a reboot (a systemd user unit or a launchd agent)')
+    .option('--adopt', 'in a copied or moved project: take over the clusters that it points to')
+    .addOption(new Option('--new', 'in a copied or moved project: start an empty cluster instead').conflicts('adopt'))
     .addHelpText('after', '\nA cluster remembers --nodes, --members, --config, --registries and --manifests.')
     .action((flags: UpFlags) => up({ ...flags, ...takeServiceFlags(flags, context.env) }, context));
 }
 
 async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
-  const request = startRequestOf(flags);
+  // The background process of `--detach` gets the same flags, but its parent has settled the project.
+  const isSettled = context.env[detachedVariable] === '1';
+  const base = isSettled ? settledBase(flags.stateDir) : await settleProject(flags, context);
+  const request = startRequestOf(flags, base);
+  refuseToStartEmpty(request.state, flags);
   if (flags.detach === true && flags.service !== true) return upDetached(request.state, context.screen.write);
   const { nextSteps, runUp } = await import('../up/foreground.ts');
   if (flags.service === true) {

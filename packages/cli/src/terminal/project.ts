@@ -1,14 +1,24 @@
-/** The directory in which the command was typed, and the clusters of its project. */
-import { existsSync, readdirSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+/**
+ * The directory in which the command was typed, and the clusters that a `--state-dir` stands for. That is either a plain
+ * directory with a cluster in each subdirectory, or `PROJECT/.flotilla`, which stands for the clusters of that project.
+ */
+import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
-import { defaultStateBase, stateDirectory } from '@flotilla/cluster';
+import {
+  type StateDirectory,
+  findProjectClusters,
+  hasState,
+  isLocalCluster,
+  projectMarker,
+  stateDirectory,
+} from '@flotilla/cluster';
 
 /** The working directory of the user's shell. `up` leaves it for the project's. */
 export const shellDirectory = workingDirectory();
 
-/** The default of `--state-dir`: `.flotilla` here, or else the user's nearest one above if it has a cluster, as git finds `.git`. */
-export const nearestStateBase = existsSync(defaultStateBase) ? defaultStateBase : stateBaseAbove(shellDirectory);
+/** The default of `--state-dir`: the project here, or else the user's nearest one above if it has a cluster, as git finds `.git`. */
+export const nearestStateBase = findNearestProject();
 
 function workingDirectory(): string {
   try {
@@ -20,29 +30,66 @@ function workingDirectory(): string {
 }
 
 /** The search ends with the project, so that a `destroy --yes` in one that has no cluster does not hit that of `~`. */
-function stateBaseAbove(directory: string): string {
-  const parent = dirname(directory);
-  if (parent === directory || existsSync(join(directory, '.git'))) return defaultStateBase;
-  const base = join(parent, defaultStateBase);
-  const found = existsSync(base) ? statSync(base) : undefined;
-  const isOwn = found?.isDirectory() === true && found.uid === process.getuid?.();
-  if (!isOwn) return stateBaseAbove(parent);
-  return localClusters(base).length > 0 ? base : defaultStateBase;
+function findNearestProject(): string {
+  for (let directory = shellDirectory; ; directory = dirname(directory)) {
+    const marker = join(directory, projectMarker);
+    if (knowsClusters(directory)) return directory === shellDirectory ? projectMarker : marker;
+    const isMarked = directory === shellDirectory ? existsSync(marker) : isOwnDirectory(marker);
+    const isTop = isMarked || existsSync(join(directory, '.git')) || dirname(directory) === directory;
+    if (isTop) return projectMarker;
+  }
 }
 
-/** The names of the local clusters that have state in this directory, up or down. */
-export function localClusters(stateDir: string): readonly string[] {
-  return entriesOf(stateDir).filter((name) => {
-    const { storePki, logs, machine } = stateDirectory(name, stateDir);
-    return existsSync(storePki) && existsSync(logs) && !existsSync(machine);
-  });
-}
-
-/** @throws OperatingError `STATE_UNUSABLE` */
-export function entriesOf(stateDir: string): readonly string[] {
+/** A record counts even without the marker, which `git clean` removes. Another user's marker, as in /tmp, does not count. */
+function knowsClusters(directory: string): boolean {
   try {
-    return existsSync(stateDir) ? readdirSync(stateDir) : [];
+    const { match, clusters, unconfirmed } = findProjectClusters(directory);
+    if (match.type === 'unmarked' || (match.type === 'own' && hasState(match.project))) return true;
+    const pointsToClusters = unconfirmed.length + clusters.length > 0 || !['new', 'own'].includes(match.type);
+    return pointsToClusters && isOwnDirectory(join(directory, projectMarker));
+  } catch {
+    // Every command gets here, even `--help`. One that needs a cluster reads the records again, and reports the error.
+    return true;
+  }
+}
+
+function isOwnDirectory(path: string): boolean {
+  return existsSync(path) && lstatSync(path).uid === process.getuid?.();
+}
+
+/** The project that a `--state-dir` stands for, without symlinks. Undefined for a plain directory. */
+export function projectPath(stateDir: string): string | undefined {
+  if (basename(stateDir) !== projectMarker) return undefined;
+  const path = dirname(resolve(shellDirectory, stateDir));
+  return existsSync(path) ? realpathSync(path) : path;
+}
+
+/** Names a `--state-dir` in a message. */
+export function describePlace(stateDir: string): string {
+  const project = projectPath(stateDir);
+  return project === undefined ? stateDir : `the project ${project}`;
+}
+
+/** All directories that may be a cluster's state, or a machine's. @throws OperatingError `STATE_UNUSABLE`, `STATE_BROKEN` */
+export function statesIn(stateDir: string): readonly StateDirectory[] {
+  const project = projectPath(stateDir);
+  if (project !== undefined) return findProjectClusters(project).clusters;
+  try {
+    return (existsSync(stateDir) ? readdirSync(stateDir) : []).map((name) => stateDirectory(name, stateDir));
   } catch (error) {
     throw new OperatingError('STATE_UNUSABLE', `${stateDir} can't be read: ${messageOf(error)}`, { cause: error });
   }
+}
+
+/** The local clusters that have state, up or down. */
+export function localClusters(stateDir: string): readonly StateDirectory[] {
+  return statesIn(stateDir).filter(isLocalCluster);
+}
+
+export function clusterName({ root }: StateDirectory): string {
+  return basename(root);
+}
+
+export function findState(stateDir: string, name: string): StateDirectory | undefined {
+  return statesIn(stateDir).find((state) => clusterName(state) === name);
 }

@@ -72,7 +72,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         ...system,
         config,
         configFile,
-        stateBase: stateDir,
+        stateBase: dirname(options.state.root),
         resetsNodes: options.resetsNodes,
         env: { ...env, [detachedVariable]: undefined },
         signal,

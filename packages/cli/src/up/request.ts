@@ -16,7 +16,7 @@ import {
   stateDirectory,
   withSize,
 } from '@flotilla/cluster';
-import { localClusters } from '../terminal/project.ts';
+import { clusterName, findState, localClusters } from '../terminal/project.ts';
 
 export interface StartFlags extends ClusterSize {
   readonly stateDir: string;
@@ -41,14 +41,17 @@ export interface StartRequest {
   readonly resetsNodes: boolean;
 }
 
-/** Changes nothing. @throws OperatingError `INVALID_OPTIONS`, `CONFIG_UNREADABLE`, `CONFIG_INVALID` */
-export function startRequestOf(flags: StartFlags): StartRequest {
+/**
+ * Changes nothing.
+ * @param base the directory in which a new cluster gets its state
+ * @throws OperatingError `INVALID_OPTIONS`, `CONFIG_UNREADABLE`, `CONFIG_INVALID`
+ */
+export function startRequestOf(flags: StartFlags, base: string): StartRequest {
   const given = flags.config === undefined ? undefined : loadClusterConfig(flags.config);
-  const copyRank = (name: string): number => Number(isCopy(stateDirectory(name, flags.stateDir)));
   const known = localClusters(flags.stateDir)
     // A backup beside its original has the same sequence.
-    .toSorted((a, b) => copyRank(a) - copyRank(b))
-    .map((name) => ({ name, last: readLastStart(stateDirectory(name, flags.stateDir)) }))
+    .toSorted((a, b) => Number(isCopy(a)) - Number(isCopy(b)))
+    .map((state) => ({ name: clusterName(state), last: readLastStart(state) }))
     .toSorted((a, b) => (b.last?.sequence ?? 0) - (a.last?.sequence ?? 0));
   const latest = known.find(({ last }) => last);
   const name = flags.name ?? given?.name ?? latest?.name ?? defaultConfigName;
@@ -79,7 +82,8 @@ export function startRequestOf(flags: StartFlags): StartRequest {
   if (flags.registries === undefined) requireRemembered(start.registries, '--registries FILE or --no-registries');
   const config = { ...withFlags(given ?? loadClusterConfig(configFile), start), name };
   const resetsNodes = flags.nodes !== undefined && flags.nodes !== last?.nodes;
-  return { state: stateDirectory(name, flags.stateDir), config, configFile, start, resetsNodes };
+  const state = findState(flags.stateDir, name) ?? stateDirectory(name, base);
+  return { state, config, configFile, start, resetsNodes };
 }
 
 function requireRemembered(file: string | undefined, remedy: string): void {

@@ -12,12 +12,13 @@ import {
   installService,
   packageFiles,
   prepareStateDirectory,
+  projectMarker,
+  projectOfCluster,
   readRunning,
   serviceOf,
-  stateDirectory,
 } from '@flotilla/cluster';
 import { ownCommand, pathWord, stateFlag } from '../terminal/hints.ts';
-import { nearestStateBase } from '../terminal/project.ts';
+import { findState } from '../terminal/project.ts';
 import type { ProgramContext } from '../commands/context.ts';
 import { detachedVariable } from './detached.ts';
 import type { StartFlags } from './request.ts';
@@ -35,15 +36,16 @@ export function serviceSpec(state: StateDirectory, env: ProgramContext['env']): 
   return {
     state,
     argv: [process.execPath, packageFiles.command, 'up', '--name', basename(state.root), '--state-dir', base],
-    directory: base === resolve(nearestStateBase) ? dirname(base) : process.cwd(),
+    directory: projectOfCluster(state)?.path ?? (basename(base) === projectMarker ? dirname(base) : process.cwd()),
     env: { ...Object.fromEntries(kept), [detachedVariable]: 'service' },
   };
 }
 
 /** In the first run of a service: the flags of `up --service`. */
 export function takeServiceFlags({ name = '', stateDir }: StartFlags, env: ProgramContext['env']): Partial<StartFlags> {
-  const file = flagsFile(stateDirectory(name, stateDir));
-  if (env[detachedVariable] !== 'service' || !existsSync(file)) return {};
+  const state = env[detachedVariable] === 'service' ? findState(stateDir, name) : undefined;
+  const file = state && flagsFile(state);
+  if (file === undefined || !existsSync(file)) return {};
   const text = readFileSync(file, 'utf8');
   rmSync(file);
   return JSON.parse(text) as Partial<StartFlags>;

@@ -96,7 +96,7 @@ function components<Item extends v.GenericSchema>(prefix: string, item: Item, [m
 export const maxNodes = 200;
 
 export const clusterConfigSchema = mapping({
-  /** State is kept under `.flotilla/<name>/`. Default: the file's name. */
+  /** It names the cluster's state directory. Default: the file's name. */
   name: v.nullish(name),
   /** `separate`: a process for each component. `one`: all in one process, still over their sockets. */
   processes: v.nullish(oneOf(['separate', 'one']), 'separate'),

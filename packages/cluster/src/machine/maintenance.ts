@@ -2,6 +2,7 @@
 export { listSnapshots } from '../backup/snapshot-files.ts';
 export { changeSchedule } from '../backup/snapshots.ts';
 export { faultTolerance } from '../components/host/membership/voters.ts';
+export { migrateClusters, migrationObstacle } from '../project/migration.ts';
 export { destroyState } from '../state/destroy.ts';
 export { requireMember, takeBackup, takeSnapshot } from './backup.ts';
 export { recoverCluster } from './recover.ts';

@@ -1,14 +1,15 @@
-/** The names of a local cluster outside its project. They derive from its path, so a copy has others. */
+/** The names of a local cluster in kubeconfigs and services. They derive from the path of its project or its `--state-dir`. */
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { type StateDirectory, defaultStateBase } from './state-directory.ts';
+import { pathInProject } from './state-home.ts';
+import { type StateDirectory, projectMarker } from './state-directory.ts';
 
-/** `flotilla-shop-single-3fa9c1` for `~/shop/.flotilla/single`, which must exist. */
+/** `flotilla-shop-single-3fa9c1` for the cluster `single` of the project `~/shop`. Its state must exist. */
 export function contextNameOf(state: Pick<StateDirectory, 'root'>): string {
-  const root = realpathSync(state.root);
+  const root = pathInProject(state) ?? realpathSync(state.root);
   const base = dirname(root);
-  const project = basename(base) === defaultStateBase ? dirname(base) : base;
+  const project = basename(base) === projectMarker ? dirname(base) : base;
   const hash = createHash('sha256').update(root).digest('hex').slice(0, 6);
   const words = ['flotilla', basename(project), basename(root), hash].map((word) => word.slice(0, 20).toLowerCase());
   return words.join('-').replace(/[^a-z0-9]+/g, '-');

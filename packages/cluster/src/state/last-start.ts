@@ -2,6 +2,7 @@
 import { basename, dirname, relative, resolve, sep } from 'node:path';
 import * as v from 'valibot';
 import { shippedConfig } from '../package-files.ts';
+import { pathInProject } from './state-home.ts';
 import { readRecord, writeRecord } from './records.ts';
 import type { StateDirectory } from './state-directory.ts';
 
@@ -18,13 +19,15 @@ const schema = v.object({
 /** Its paths are absolute. */
 export type LastStart = Readonly<v.InferOutput<typeof schema>>;
 
-export function readLastStart({ root, lastStart }: StateDirectory): LastStart | undefined {
-  const start = readRecord(lastStart, schema);
+export function readLastStart(state: StateDirectory): LastStart | undefined {
+  const root = pathInProject(state) ?? state.root;
+  const start = readRecord(state.lastStart, schema);
   return start && mapPaths(start, (path) => (path.includes(sep) ? resolve(root, path) : shippedConfig(path)));
 }
 
 /** A shipped config is stored by name, because Flotilla may be installed elsewhere, and a project's file by its relative path. */
-export function writeLastStart({ root, lastStart }: StateDirectory, start: LastStart): void {
+export function writeLastStart(state: StateDirectory, start: LastStart): void {
+  const root = pathInProject(state) ?? state.root;
   const isBelow = (directory: string, path: string): boolean => !relative(directory, path).startsWith(`..${sep}`);
   const projects = [dirname(dirname(root)), process.cwd()].filter((directory) => isBelow(directory, root));
   const stored = (path: string): string => {
@@ -32,7 +35,7 @@ export function writeLastStart({ root, lastStart }: StateDirectory, start: LastS
     if (path === shippedConfig(name)) return name;
     return projects.some((project) => isBelow(project, path)) ? `.${sep}${relative(root, path)}` : path;
   };
-  writeRecord(lastStart, mapPaths(start, stored));
+  writeRecord(state.lastStart, mapPaths(start, stored));
 }
 
 function mapPaths(start: LastStart, map: (path: string) => string): LastStart {

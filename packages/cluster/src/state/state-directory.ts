@@ -1,5 +1,6 @@
 /**
- * The directory with the files that a cluster must find again: `.flotilla/<name>/`, or `/var/lib/flotilla/` on a host.
+ * The directory with the files that a cluster must find again: one in the user's state directory (`state-home.ts`)
+ * or in `--state-dir`, or `/var/lib/flotilla/` on a host.
  *
  *   kubeconfig           the admin's credential, mode 0600
  *   etcdctl.env          variables with which `etcdctl` reaches the store
@@ -80,13 +81,14 @@ export interface KeyPairFiles {
   readonly publicKey: string;
 }
 
-export const defaultStateBase = '.flotilla';
+/** The directory that marks the top of a project, and holds its pointer. */
+export const projectMarker = '.flotilla';
 export const defaultMachineState = '/var/lib/flotilla';
 /** Exists from the first start of a host's node until `leave` or a reboot. Unlike the machine's record, every user can see it. */
 export const machineRunDirectory = '/run/flotilla';
 
 /** @param base the parent of all clusters' state directories */
-export function stateDirectory(cluster: string, base = defaultStateBase): StateDirectory {
+export function stateDirectory(cluster: string, base: string): StateDirectory {
   return stateDirectoryAt(resolve(base, cluster));
 }
 
@@ -130,6 +132,11 @@ export function stateDirectoryAt(root: string): StateDirectory {
   };
 }
 
+/** Whether `up` has prepared the directory. */
+export function isLocalCluster({ storePki, logs, machine }: StateDirectory): boolean {
+  return existsSync(storePki) && existsSync(logs) && !existsSync(machine);
+}
+
 const credentialDirectories = ({ root, pki, storePki }: StateDirectory) => [pki, storePki, join(root, 'kubeconfigs')];
 
 /** Creates the directories that must exist before anything starts. Only the owner may enter them. */
@@ -145,7 +152,7 @@ export function prepareStateDirectory(state: StateDirectory): void {
   const { root } = state;
   try {
     makeStateDirectory(state);
-    // The directory is often inside a project, and holds keys.
+    // The directory holds keys, and may be inside a repository.
     const ignored = join(root, '.gitignore');
     if (!existsSync(ignored)) writeFileSync(ignored, '*\n', { flag: 'wx' });
   } catch (error) {
@@ -155,8 +162,11 @@ export function prepareStateDirectory(state: StateDirectory): void {
   checkOwnDirectory(root, credentialDirectories(state));
 }
 
-/** Node's own `recursive` loops forever where a file system refuses a new directory with ENOENT, as /proc does. */
-function makeDirectory(path: string): void {
+/**
+ * Creates a directory and its parents with mode 0700. Node's own `recursive` loops forever where a file system refuses a
+ * new directory with ENOENT, as /proc does.
+ */
+export function makeDirectory(path: string): void {
   const parent = dirname(path);
   if (parent !== path && !existsSync(parent)) makeDirectory(parent);
   try {

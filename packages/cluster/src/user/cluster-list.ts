@@ -1,18 +1,17 @@
-/** The list of a user's local clusters: a link to each state directory, in `~/.local/state/flotilla/clusters`. */
+/** Links to the user's clusters that are not in the user's state directory: those of `--state-dir` and of older versions. */
 import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { codeOf } from '@flotilla/base';
+import { projectOfCluster, stateHome } from '../state/state-home.ts';
 import { contextNameOf } from '../state/context-name.ts';
 import { type StateDirectory, stateDirectoryAt } from '../state/state-directory.ts';
 
-const directory = (): string =>
-  join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local/state'), 'flotilla/clusters');
+const directory = (): string => join(stateHome(), 'clusters');
 const links = (): readonly string[] =>
   existsSync(directory()) ? readdirSync(directory()).map((name) => join(directory(), name)) : [];
 const leadsToCluster = (link: string): boolean => existsSync(stateDirectoryAt(link).pki);
 
-export function listedClusters(): readonly StateDirectory[] {
+export function linkedClusters(): readonly StateDirectory[] {
   return links()
     .filter(leadsToCluster)
     .map((link) => stateDirectoryAt(realpathSync(link)));
@@ -20,8 +19,9 @@ export function listedClusters(): readonly StateDirectory[] {
 
 /** Also drops the clusters that are gone. One that was moved is listed again at its next start. */
 export function addToList(state: StateDirectory): void {
-  mkdirSync(directory(), { recursive: true, mode: 0o700 });
   for (const link of links()) if (!leadsToCluster(link)) removeLink(link);
+  if (projectOfCluster(state)) return;
+  mkdirSync(directory(), { recursive: true, mode: 0o700 });
   const link = join(directory(), contextNameOf(state));
   if (!existsSync(link)) symlinkSync(realpathSync(state.root), link);
 }

@@ -15,7 +15,7 @@ import { readRecord, writeRecord } from '../state/records.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 import { addToList, removeFromList } from './cluster-list.ts';
 import { editKubeconfig, findEntry, removeEntries, renameEntries, setEntry } from './kubeconfig-file.ts';
-import { type ServiceSpec, type UserService, isOrphan, userService } from './user-service.ts';
+import { type ServiceSpec, type UserService, installedFor, userService } from './user-service.ts';
 
 const schema = v.object({
   /** Path of a kubeconfig → the name of the context in it. */
@@ -58,7 +58,7 @@ function setCredentials(document: Document, state: StateDirectory, server: strin
   setEntry(document, 'user', user, { 'client-certificate': admin.certificate, 'client-key': admin.key });
 }
 
-/** Renames the entries that the cluster had before it was moved. @returns whether the file has entries of the cluster */
+/** Renames the entries that the cluster had before it or its project was moved. @returns whether the file has entries of the cluster */
 function adoptEntries(document: Document, state: StateDirectory, file: string): boolean {
   const clusterOf = (context: string) => findEntry(document, 'cluster', kubeconfigNames(context).clusterName);
   const to = contextNameOf(state);
@@ -66,7 +66,9 @@ function adoptEntries(document: Document, state: StateDirectory, file: string): 
   const from = read(state).kubeconfigs[file] ?? to;
   const authority = clusterOf(from)?.getIn(['cluster', 'certificate-authority']);
   // kubectl makes paths below the file's directory relative.
-  if (typeof authority !== 'string' || existsSync(resolve(dirname(file), authority))) return false;
+  const path = typeof authority === 'string' ? resolve(dirname(file), authority) : undefined;
+  // Any other file that exists belongs to the original of a copy.
+  if (path === undefined || (existsSync(path) && dirname(path) !== state.pki)) return false;
   renameEntries(document, { from, to });
   return true;
 }
@@ -76,10 +78,14 @@ const mergedFiles = (state: StateDirectory): readonly string[] =>
 
 export const serviceOf = (state: StateDirectory): UserService => userService(contextNameOf(state));
 
-/** The service that the cluster had before it was moved. */
+/** The service that the cluster had before it or its project was moved. */
 function formerService(state: StateDirectory): UserService | undefined {
   const { service } = read(state);
-  return service !== undefined && isOrphan(userService(service)) ? userService(service) : undefined;
+  if (service === undefined) return undefined;
+  const root = installedFor(userService(service));
+  if (root === undefined) return undefined;
+  const isOutdated = root === state.root ? service !== contextNameOf(state) : !existsSync(root);
+  return isOutdated ? userService(service) : undefined;
 }
 
 export async function installService(spec: ServiceSpec): Promise<void> {

@@ -32,10 +32,10 @@ export function userService(name: string): UserService {
   return process.platform === 'darwin' ? launchAgent(name) : systemdUnit(name);
 }
 
-/** Whether it is installed for a state directory that is no longer there. */
-export function isOrphan({ file }: UserService): boolean {
+/** The state directory for which the service is installed, if it is. */
+export function installedFor({ file }: UserService): string | undefined {
   const root = existsSync(file) ? /Written for (\S+)/.exec(readFileSync(file, 'utf8'))?.[1] : undefined;
-  return root !== undefined && !existsSync(decodeURIComponent(root));
+  return root && decodeURIComponent(root);
 }
 
 /** An XML comment must not contain two dashes in a row. */
@@ -99,6 +99,7 @@ function unitText({ state, argv, directory, env }: ServiceSpec): string {
 [Unit]
 Description=Flotilla cluster ${path(state.root)}
 ConditionPathExists=${path(state.root)}
+ConditionPathExists=${path(directory)}
 
 [Service]
 Type=exec

@@ -118,8 +118,8 @@ function failure(message: string, cause?: unknown): OperatingError {
   return new OperatingError('BUILD_FAILED', message, { cause });
 }
 
-/** `flotilla up` keeps its keys in the directory in which it runs, which is often the context. */
-const clusterState = '**/.flotilla';
+/** A cluster's keys are in the user's state directory, which a context may contain. Older versions kept them in the project. */
+const clusterState = ['**/.flotilla', '**/.local/state/flotilla'];
 
 function readSources({ context, dockerfile: path = join(context, 'Dockerfile'), dockerfileText }: BuildRequest) {
   if (statSync(context, { throwIfNoEntry: false })?.isDirectory() !== true)
@@ -130,7 +130,7 @@ function readSources({ context, dockerfile: path = join(context, 'Dockerfile'), 
     readBuildFile(`${path}.dockerignore`, context) ?? readBuildFile(join(context, '.dockerignore'), context);
   return {
     dockerfile: parseDockerfile(text, relative('', path).startsWith('..') ? path : relative('', path)),
-    context: openContext(context, parseIgnoreRules([...(ignored?.split('\n') ?? []), clusterState])),
+    context: openContext(context, parseIgnoreRules([...(ignored?.split('\n') ?? []), ...clusterState])),
   };
 }
 

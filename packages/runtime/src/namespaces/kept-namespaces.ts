@@ -78,10 +78,7 @@ export function findKeptNamespaces(file: string, { leavesService }: ServiceOptio
  * @throws OperatingError `NAMESPACES_FAILED`
  */
 export async function endKeptNamespaces(file: string, clock: Clock): Promise<void> {
-  const stored = readJson(file, isRecord);
-  // Older builds wrote `world`. Their pods hold leaked descriptors, so they are killed here and never adopted.
-  const renamed = { namespaces: stored?.['world'], ...stored };
-  const record = isKeptRecord(renamed) ? renamed : undefined;
+  const record = readAnyRecord(file);
   if (record) signalGroup(record.keeper, 'SIGKILL');
   const endMs = clock.monotonicMs() + endTimeoutMs;
   while (record && isRunning(record.namespaces)) {
@@ -94,6 +91,19 @@ export async function endKeptNamespaces(file: string, clock: Clock): Promise<voi
     await sleep(clock, endPollMs);
   }
   rmSync(file, { force: true });
+}
+
+/** Whether the namespaces recorded in `file`, and so perhaps their pods, are still there. */
+export function hasKeptNamespaces(file: string): boolean {
+  const record = readAnyRecord(file);
+  return record !== undefined && isRunning(record.namespaces);
+}
+
+/** Older builds wrote `world`. Their pods hold leaked descriptors, so they can be killed but are never adopted. */
+function readAnyRecord(file: string): KeptRecord | undefined {
+  const stored = readJson(file, isRecord);
+  const renamed = { namespaces: stored?.['world'], ...stored };
+  return isKeptRecord(renamed) ? renamed : undefined;
 }
 
 /** Checks only the shape, because we wrote the file. */

@@ -52,6 +52,8 @@ export interface IsolationOptions {
   readonly podMaxPids: number;
   /** Host paths that no container may see. */
   readonly privatePaths: readonly string[];
+  /** Host directories that look empty in a volume that contains them. */
+  readonly statePaths: readonly string[];
   readonly timeCgroup: CgroupTimer;
   /** Reports a notice, which becomes an event on the pod. */
   tell(notice: RuntimeNotice): void;
@@ -134,7 +136,10 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       // If an `nsenter` flag is repeated, the last one wins.
       const entry = { enter: [...enter, ...hostPid], hasOtherUsers, sharedPids: sharedPidsOf(context) };
       const covered = pathsToCover(options.privatePaths);
-      return firstProgram({ ...context, covered }, { ...entry, controllers: cgroup?.controllers ?? [] });
+      return firstProgram(
+        { ...context, covered, statePaths: options.statePaths },
+        { ...entry, controllers: cgroup?.controllers ?? [] },
+      );
     },
     programForExec(context, command, leader) {
       const first = initOf(leader, context.pod);

@@ -57,6 +57,8 @@ export interface SandboxRuntimeOptions {
    * Paths to mask in containers, even below /usr or /opt. The home, `directory` and the image store are always masked.
    */
   readonly privatePaths?: readonly string[];
+  /** Host directories that look empty in a volume that contains them. A volume at or below one works. Default: none. */
+  readonly statePaths?: readonly string[];
   /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
   readonly podMaxPids?: number | undefined;
   /** The kubelet's metrics, to which the runtime adds its own. Default: none are recorded. */
@@ -96,6 +98,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
         users,
         images,
         privatePaths: [...privatePaths, directory, imageDirectory, process.env['HOME'] ?? '/'],
+        statePaths: options.statePaths ?? [],
         timeCgroup: cgroupTimer(namespaces.cgroup.length > 0 ? options.metrics : undefined, clock),
         tell: notices.tell,
       }),

@@ -22,7 +22,7 @@ export async function startContainerdCluster(t: Teardown, moreFlags: object = ku
   t.teardown(() => containerd.close());
   const cluster = await startCluster(t, smallCluster);
   await cluster.kubectl('cordon', 'node-1');
-  const pki = join(cluster.directory, '.flotilla/e2e/pki');
+  const pki = join(cluster.state, 'pki');
   const flags = Object.entries({
     runtime: 'containerd',
     'container-runtime-endpoint': containerd.endpoint,

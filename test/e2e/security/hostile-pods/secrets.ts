@@ -33,7 +33,7 @@ export async function checkSecrets(t: Test, arena: Arena): Promise<void> {
   if (arena.kind === 'containerd') return;
 
   const token = await kubectlOutput(cluster, 'exec', name, '--', 'cat', `${tokenDirectory}/token`);
-  const onDisk = () => [value, argument, token].flatMap((text) => filesWith(text, cluster.directory));
+  const onDisk = () => [value, argument, token].flatMap((text) => filesWith(text, cluster.directory, cluster.state));
   t.same(onDisk(), [], 'no file has the value, an argument made of it, or the token');
   const commandLines = readdirSync('/proc')
     .filter((pid) => /^\d+$/.test(pid))

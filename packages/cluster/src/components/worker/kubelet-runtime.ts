@@ -36,8 +36,9 @@ export interface RuntimeChoice {
   readonly leavesService: boolean;
   /** Init process of the cluster namespaces in which this kubelet runs. Default: the sandbox runtime creates its own. */
   readonly namespacesPid: number | undefined;
-  /** Only the sandbox runtime uses `privatePaths`, `imageDirectory` and `registryProxy`. */
+  /** Only the sandbox runtime uses `privatePaths`, `statePaths`, `imageDirectory` and `registryProxy`. */
   readonly privatePaths: readonly string[];
+  readonly statePaths: readonly string[];
   readonly imageDirectory: string | undefined;
   readonly registries: RegistrySettings | undefined;
   readonly registryProxy: string | undefined;
@@ -79,7 +80,14 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
     };
     return openContainerdRuntime({ ...common, ...place, podCidr: ranges || undefined, nodeAddress, registries });
   }
-  const more = { ipv6, imageDirectory, registries, registryProxy, privatePaths: choice.privatePaths };
+  const more = {
+    ipv6,
+    imageDirectory,
+    registries,
+    registryProxy,
+    privatePaths: choice.privatePaths,
+    statePaths: choice.statePaths,
+  };
   if (namespacesPid !== undefined) {
     return openSandboxRuntime({
       ...common,

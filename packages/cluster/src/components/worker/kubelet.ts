@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
@@ -29,6 +30,8 @@ import {
 } from '@flotilla/kubelet';
 import { chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
+import { projectsDirectory } from '../../state/state-home.ts';
+import { stateDirectoryAt } from '../../state/state-directory.ts';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
 import { readImageServers } from '../host/image-servers.ts';
@@ -95,6 +98,7 @@ export const kubelet: Daemon<typeof table> = {
         leavesService: !flags['stop-pods-on-exit'] && !flags['end-pods-when-killed'],
         namespacesPid: flags['sandbox-namespaces'],
         privatePaths: privatePathsOf(flags),
+        statePaths: localStatePaths(flags),
         imageDirectory: flags['image-dir'],
         registries: readRegistrySettings(flags.registries, { allowsLocalhost: flags['allow-localhost-registries'] }),
         registryProxy: flags['registry-proxy'],
@@ -198,7 +202,15 @@ function privatePathsOf(flags: KubeletFlags): readonly string[] {
   const own = (
     ['root-dir', 'kubeconfig', 'bootstrap-kubeconfig', 'cert-dir', 'tls-private-key-file', 'registries'] as const
   ).flatMap((flag) => flags[flag] ?? []);
-  return state === undefined ? own : [...own, state, dirname(state)];
+  return state === undefined ? own : [...own, state, dirname(state), ...localStatePaths(flags)];
+}
+
+/**
+ * The state of the user's local clusters, which a volume such as `~:/home` must not give away. On a machine of `init` or
+ * `join`, a hostPath volume shows all that it shows under containerd.
+ */
+function localStatePaths({ 'cluster-state-dir': state }: KubeletFlags): readonly string[] {
+  return state === undefined || existsSync(stateDirectoryAt(state).machine) ? [] : [state, projectsDirectory()];
 }
 
 /** @throws OperatingError `INVALID_OPTIONS`, naming every file that is missing or cannot be read */

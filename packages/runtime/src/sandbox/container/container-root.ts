@@ -11,6 +11,7 @@ import { mountCgroups } from './cgroup-files.ts';
 import { imageOf, mountImage } from './image-root.ts';
 import { mountImageVolume } from './image-volumes.ts';
 import { mountConsole, mountDev, mountProcAndSys } from './kernel-mounts.ts';
+import { pathsWithin } from './machine-files.ts';
 import { type RootContext, mountMachineRoot } from './machine-root.ts';
 
 export interface RootOptions extends Users {
@@ -44,7 +45,7 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
   for (const name of ['root', 'stage']) mkdirSync(join(directory, name));
   writeFileSync(join(directory, 'stage-file'), '');
   const image = imageOf(context);
-  const volumes = config.mounts.map(mountVolume);
+  const volumes = config.mounts.flatMap((mount) => [mountVolume(mount), ...maskState(mount, context)]);
   return {
     begin: [
       ...config.mounts.flatMap(mountImageVolume),
@@ -118,6 +119,18 @@ function mountVolume(mount: Mount): Step {
     throw new OperatingError('INVALID_CONTAINER', message);
   }
   return ['mount_bind', source, containerPath, volumeOptions(source, mount), followsMachine(mount) ? 1 : 0];
+}
+
+/** A mask in a bidirectional volume would propagate to the machine. Only a privileged container can have such a volume. */
+function maskState(mount: Mount, { statePaths = [] }: RootContext): Step[] {
+  if (sharesWithMachine(mount)) return [];
+  return pathsWithin(sourceOf(mount), statePaths).map((path) => [
+    'mount_new',
+    'tmpfs',
+    join('/', mount.container_path, path),
+    'tmpfs',
+    'ro',
+  ]);
 }
 
 /** A container's root may create device nodes but must not open them: nothing else protects the host's disks. */

@@ -1,6 +1,7 @@
 /** Which host files containers see, and which are masked. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
-import { isAbsolute, join } from 'node:path';
+import { isAbsolute, join, relative } from 'node:path';
+import { isBelow } from '@flotilla/linux';
 import { defaultPath, isSeenByContainers } from './machine-root.ts';
 
 export function hasProgram(program: string): boolean {
@@ -20,9 +21,21 @@ function isProgram(path: string): boolean {
  * the private paths that must therefore be masked, with symlinks resolved and nested paths left out.
  */
 export function pathsToCover(privatePaths: readonly string[]): readonly string[] {
-  const real = new Set(privatePaths.filter((path) => existsSync(path)).map((path) => realpathSync(path)));
-  const seen = [...real].filter((path) => isSeenByContainers(path) && !holdsPrograms(path));
-  return seen.filter((path) => !seen.some((other) => path.startsWith(`${other}/`)));
+  return outermost(realPaths(privatePaths).filter((path) => isSeenByContainers(path) && !holdsPrograms(path)));
+}
+
+/** The paths that lie strictly below a directory, relative to it, with nested paths left out. The directory has no symlinks. */
+export function pathsWithin(directory: string, paths: readonly string[]): readonly string[] {
+  const below = realPaths(paths).filter((path) => path !== directory && isBelow(path, directory));
+  return outermost(below).map((path) => relative(directory, path));
+}
+
+function realPaths(paths: readonly string[]): readonly string[] {
+  return [...new Set(paths.filter((path) => existsSync(path)).map((path) => realpathSync(path)))];
+}
+
+function outermost(paths: readonly string[]): readonly string[] {
+  return paths.filter((path) => !paths.some((other) => path.startsWith(`${other}/`)));
 }
 
 /** The homes of system accounts are directories such as /usr/sbin. */

@@ -54,6 +54,8 @@ export function isSeenByContainers(path: string): boolean {
 export interface RootContext extends ContainerContext {
   /** Paths below the host's program directories that are masked in the container (`machine-files.ts`). */
   readonly covered: readonly string[];
+  /** Host directories that are masked in the volumes that contain them. Default: none. */
+  readonly statePaths?: readonly string[];
 }
 
 /** Fills the empty `root` of a directory, and returns the steps that mount it. */

@@ -1,0 +1,60 @@
+/** The errors with which commands stop when it is unclear which clusters are a project's. Each offers the ways to go on. */
+import { OperatingError } from '@flotilla/base';
+import {
+  type ProjectConflict,
+  type StateDirectory,
+  findProjectClusters,
+  isConflict,
+  pointerFile,
+  projectsDirectory,
+} from '@flotilla/cluster';
+import { ownCommand, pathWord, stateFlag } from './hints.ts';
+import { projectPath } from './project.ts';
+
+/** For a command that has not found its cluster. @throws OperatingError `PROJECT_CONFLICT` */
+export function refuseConflict(stateDir: string): void {
+  const path = projectPath(stateDir);
+  if (path === undefined) return;
+  const { match, clusters, unconfirmed } = findProjectClusters(path);
+  if (clusters.length > 0) return;
+  if (unconfirmed.length > 0) throw unconfirmedError(unconfirmed, stateDir);
+  if (isConflict(match)) throw conflictError(match, { path, stateDir });
+}
+
+export function conflictError(
+  conflict: ProjectConflict,
+  { path, stateDir }: { readonly path: string; readonly stateDir: string },
+): OperatingError {
+  if (conflict.type === 'unknown') {
+    const problem =
+      `${pathWord(pointerFile(path))} is damaged, or names clusters that are not in ${projectsDirectory()}. ` +
+      'They may belong to another user, machine or XDG_STATE_HOME, or have been destroyed.';
+    return offer(problem, { stateDir });
+  }
+  const other = conflict.project.path;
+  return conflict.type === 'copied'
+    ? offer(`this project points to the clusters of ${other}, which still exists. It may be a copy of that project.`, {
+        stateDir,
+        adoption: `takes those clusters and their volumes away from ${other}`,
+      })
+    : offer(`this directory had clusters when it was ${other}, but no longer points to them.`, {
+        stateDir,
+        adoption: 'goes on with those clusters and their volumes',
+      });
+}
+
+export function unconfirmedError(states: readonly StateDirectory[], stateDir: string): OperatingError {
+  const problem =
+    `${states.map(({ root }) => pathWord(root)).join(', ')} looks like a cluster of an older Flotilla, but there is no record that ` +
+    'you started it here. If a container or a cloned repository has put it there, its author knows its keys.';
+  return offer(problem, { stateDir, adoption: 'trusts it, and moves it out of the project' });
+}
+
+function offer(problem: string, { stateDir, adoption }: { readonly stateDir: string; readonly adoption?: string }) {
+  const up = `${ownCommand} up${stateFlag(stateDir)}`;
+  const ways = [
+    ...(adoption === undefined ? [] : [`${up} --adopt    # ${adoption}`]),
+    `${up} --new      # starts an empty cluster, and deletes nothing`,
+  ];
+  return new OperatingError('PROJECT_CONFLICT', [`${problem} To go on:`, ...ways].join('\n    '));
+}
