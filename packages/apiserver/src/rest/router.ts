@@ -52,8 +52,10 @@ const readMethods = new Set(['GET', 'HEAD', 'OPTIONS']);
 export function createRouter(options: RouterOptions): (asked: RouteRequest) => Route {
   const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboard } = options;
 
-  const resourceRoute = (path: ResourcePath, method: string, url: URL): Route => {
-    const attributes = resourceAttributes(path, method, url.searchParams);
+  const resourceRoute = (path: ResourcePath, { method, url, isUpgrade }: RouteRequest): Route => {
+    // A WebSocket to a kubelet begins with GET, but leads into a container and its volumes. So it needs the right to create.
+    const entersNode = isUpgrade && path.kind.plural === 'nodes' && path.subresource === 'proxy';
+    const attributes = resourceAttributes(path, entersNode ? 'POST' : method, url.searchParams);
     return {
       attributes,
       apiVersion: path.kind.version,
@@ -91,7 +93,7 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     const elsewhere = aggregatedPath(options.aggregated, url.pathname);
     if (elsewhere) return aggregatedRoute(elsewhere, asked);
     const path = parseResourcePath(kinds.current, withoutLastSlash(url.pathname, method));
-    if (path) return resourceRoute(path, method, url);
+    if (path) return resourceRoute(path, asked);
     const attributes: Attributes = { type: 'path', verb: method.toLowerCase(), path: url.pathname };
     const download = method === 'GET' && url.pathname.startsWith(sharedImagesRoot) ? options.sharedImages : undefined;
     const answer = download ?? pathAnswer;
