@@ -91,3 +91,11 @@ export type {
 export { type WorkQueue, type WorkQueueOptions, createWorkQueue } from './work-queue/work-queue.ts';
 export { type Reconcile, type Requeue, type WorkersOptions, runWorkers } from './work-queue/workers.ts';
 export { authorizationOf } from './transport/transport.ts';
+export { postOver } from './transport/transport.ts';
+export {
+  type VolumeAnswers,
+  type VolumeFrame,
+  decodeVolumeFrames,
+  encodeVolumeFrame,
+  maxPieceBytes,
+} from './client/volume-protocol.ts';

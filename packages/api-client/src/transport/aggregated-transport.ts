@@ -5,7 +5,7 @@
  */
 import { ApiError } from '@flotilla/api';
 import { isNotFound, isUnimplemented } from './errors.ts';
-import { type Transport, writeAlone } from './transport.ts';
+import { type Transport, postOver, writeAlone } from './transport.ts';
 
 export function aggregatedTransport(
   transport: Transport,
@@ -52,6 +52,7 @@ export function aggregatedTransport(
     update: (ref, object, options) => either((by) => by.update(ref, object, options)),
     patch: (ref, patch, options) => either((by) => by.patch(ref, patch, options)),
     delete: (ref, body, options) => either((by) => by.delete(ref, body, options)),
+    post: (path, body, options) => postOver(rest(), path, body, options),
     close() {
       transport.close();
       opened?.close();

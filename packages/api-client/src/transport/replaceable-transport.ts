@@ -4,7 +4,7 @@
  * Later calls use the new connection. The old one is closed after its last response; its watches break, and their
  * callers resume them as after any lost connection. It does not support elections: a term ends with its connection.
  */
-import type { Transport } from './transport.ts';
+import { type Transport, postOver } from './transport.ts';
 
 export interface ReplaceableTransport extends Transport {
   replace(next: Transport): void;
@@ -21,14 +21,17 @@ export function replaceableTransport(first: Transport): ReplaceableTransport {
   /** Replaced connections that still have calls. */
   const old = new Set<Connection>();
 
+  const leave = (used: Connection): void => {
+    used.calls--;
+    if (used.calls === 0 && old.delete(used)) used.transport.close();
+  };
   const call = async <T>(send: (transport: Transport) => Promise<T>): Promise<T> => {
     const used = current;
     used.calls++;
     try {
       return await send(used.transport);
     } finally {
-      used.calls--;
-      if (used.calls === 0 && old.delete(used)) used.transport.close();
+      leave(used);
     }
   };
 
@@ -42,6 +45,15 @@ export function replaceableTransport(first: Transport): ReplaceableTransport {
     update: (ref, object, options) => call((transport) => transport.update(ref, object, options)),
     patch: (ref, patch, options) => call((transport) => transport.patch(ref, patch, options)),
     delete: (ref, body, options) => call((transport) => transport.delete(ref, body, options)),
+    async *post(path, body, options) {
+      const used = current;
+      used.calls++;
+      try {
+        yield* postOver(used.transport, path, body, options);
+      } finally {
+        leave(used);
+      }
+    },
     replace(next) {
       const before = current;
       current = { transport: next, calls: 0 };

@@ -28,7 +28,7 @@ export interface RestRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
   /** Path and query. */
   readonly path: string;
-  readonly body?: { readonly type: string; readonly text: string } | undefined;
+  readonly body?: { readonly type: string; readonly text: string | Uint8Array } | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal | undefined;
 }

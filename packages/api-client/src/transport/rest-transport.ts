@@ -82,6 +82,18 @@ export function restTransport(options: RestTransportOptions): Transport {
         open.leave();
       }
     },
+    async *post(path, bytes, { signal }) {
+      const body = { type: 'application/octet-stream', text: bytes };
+      const open = scope.enter({ signal });
+      try {
+        const response = await connection.send({ method: 'POST', path, body, signal: open.signal });
+        const code = response.statusCode ?? 500;
+        if (code >= 400) throw apiErrorOf(code, jsonOrText(await readText(server, response)));
+        yield* response as AsyncIterable<Buffer>;
+      } finally {
+        open.leave();
+      }
+    },
     create: (ref, body, writeOptions) => write('POST', ref, { body, options: writeOptions }),
     update: (ref, body, writeOptions) => write('PUT', ref, { body, options: writeOptions }),
     patch: (ref, { type, body, force }, writeOptions) =>

@@ -156,6 +156,22 @@ export interface Transport {
    * protocol has no batches.
    */
   writeMany?(writes: readonly Write[], options: CallOptions): Promise<readonly PromiseSettledResult<unknown>[]>;
+  /**
+   * Posts bytes to a path of the REST API, such as a node's proxy, and yields the response as it arrives. It has no timeout, and is never
+   * retried. Absent if the transport has no REST connection.
+   */
+  post?(path: string, body: Uint8Array, options: CallOptions): AsyncIterable<Buffer>;
   /** Cancels all calls and closes the connections. */
   close(): void;
+}
+
+/** Calls `post` of a transport that must have it. */
+export function postOver(
+  transport: Transport,
+  path: string,
+  body: Uint8Array,
+  options: CallOptions,
+): AsyncIterable<Buffer> {
+  if (!transport.post) throw new TypeError('this transport has no REST connection');
+  return transport.post(path, body, options);
 }
