@@ -327,6 +327,23 @@ export {
   volumePerNodeAnnotation,
 } from './volume/local-provisioner.ts';
 export {
+  type VolumeHold,
+  createdVolumesAnnotation,
+  directoriesAnnotation,
+  directoryOnNode,
+  holdAnnotation,
+  holdTimeoutMs,
+  missingVolumeRemedy,
+  missingVolumesAnnotation,
+  movedFromAnnotation,
+  nodeOfVolume,
+  placeOnNode,
+  readHold,
+  recordedDirectories,
+  withAnnotations,
+} from './volume/local-volume-records.ts';
+export { claimNamesOf, ephemeralClaimName } from './volume/pod-claims.ts';
+export {
   bindCompletedAnnotation,
   boundByControllerAnnotation,
   isBound,

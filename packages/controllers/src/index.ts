@@ -19,4 +19,3 @@ export { daemonPod, eligibilityOf } from './daemon-set/eligibility.ts';
 export { podOfTemplate } from './ownership/pod-writer.ts';
 export { memberClaims } from './stateful-set/claims.ts';
 export { firstOrdinal, memberPod } from './stateful-set/members.ts';
-export { ephemeralClaimName } from './volume-protection/claims-of-pod.ts';

@@ -50,7 +50,8 @@ import { withOperationMetrics } from './stats/runtime-metrics.ts';
 import { startKubeletServer, type KubeletServer, type KubeletTls } from './server/kubelet-server.ts';
 import { createUsage, type Usage } from './stats/usage.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
-import { keepNodeVolumes } from './volume/node-volumes.ts';
+import type { LocalMounts } from './volume/local-mounts.ts';
+import { type LocalVolumes, createLocalVolumes } from './volume/local-volumes.ts';
 
 export interface KubeletOptions {
   readonly nodeName: string;
@@ -165,9 +166,11 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     clock,
     logger,
   });
+  const localVolumes = createLocalVolumes({ ...options, runtime, pods: () => pods.list(), group, clock });
   const pods: PodManager = managePods(options, {
     node,
     csi,
+    localMounts: localVolumes.mounts,
     events,
     currentNode,
     isShuttingDown: () => shutdown.isInProgress(),
@@ -185,7 +188,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     clock,
     logger,
   });
-  const server = await startServer(options, { pods, usage, clock });
+  const server = await startServer(options, { pods, usage, localVolumes, clock });
   const routes = options.podRoutes && createPodRoutes({ ...options.podRoutes, client, changed, clock, logger });
   const nodeStatus: NodeStatusUpdater = createNodeStatusUpdater({
     client,
@@ -205,8 +208,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   markHandled(registered);
   for (const part of [nodeStatus, routes, pods, evictions, imageGc]) part?.start(group);
   startRenewals(options, { group, registered, currentNode, server, clock });
-  const { volumeDirectory: directory } = options;
-  if (directory !== undefined) keepNodeVolumes(group, { client, nodeName, directory, registered, clock, logger });
+  localVolumes.start(registered);
 
   let closing: Promise<void> | undefined;
   const close = async (): Promise<void> => {
@@ -240,12 +242,16 @@ function directoriesIn(dataDirectory: string): { readonly podsDirectory: string;
 
 interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0], 'client' | 'pods'> {
   readonly csi: NodeCsi;
+  readonly localMounts: LocalMounts;
   readonly events: EventRecorder;
   readonly clock: Clock;
 }
 
 /** The pod manager, behind its admission. */
-function managePods(options: MeteredOptions, { csi, events, clock, ...admitting }: PodDependencies): PodManager {
+function managePods(
+  options: MeteredOptions,
+  { csi, localMounts, events, clock, ...admitting }: PodDependencies,
+): PodManager {
   const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
   const pods: PodManager = createPodManager({
     ...directoriesIn(options.dataDirectory),
@@ -254,7 +260,7 @@ function managePods(options: MeteredOptions, { csi, events, clock, ...admitting 
     node: admitting.node,
     metrics: options.ownMetrics,
     dns,
-    sharedVolumeDirectory: options.sharedVolumeDirectory,
+    localMounts,
     staticPodPath,
     imageFallback,
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
@@ -314,9 +320,16 @@ function nodeSettingsOf(options: KubeletOptions): NodeSettings {
   return { nodeName, labels, hostAddresses, maxPods, dataDirectory, reserved, thresholds, runtimeAdvice };
 }
 
+interface ServerDependencies {
+  readonly pods: PodManager;
+  readonly usage: Usage;
+  readonly localVolumes: LocalVolumes;
+  readonly clock: Clock;
+}
+
 function startServer(
   options: MeteredOptions,
-  { pods, usage, clock }: { readonly pods: PodManager; readonly usage: Usage; readonly clock: Clock },
+  { pods, usage, localVolumes, clock }: ServerDependencies,
 ): Promise<KubeletServer> {
   const { nodeName, client, runtime, logger } = options;
   const {
@@ -332,6 +345,7 @@ function startServer(
     nodeName,
     pods: pods.list,
     probeCounts: pods.probeCounts,
+    volumes: localVolumes.service,
     usage,
     stats: runtime.stats,
     metrics: options.metrics,

@@ -30,6 +30,7 @@ import type { KubeletMetrics } from './stats/own-metrics.ts';
 import { createStatusManager } from './status/status-manager.ts';
 import { createConfigWatches } from './volume/config-watches.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
+import type { LocalMounts } from './volume/local-mounts.ts';
 import { openPodDirectories } from './volume/pod-directories.ts';
 import { createPodVolumes } from './volume/pod-volumes.ts';
 import { createPodTokens } from './volume/service-account-tokens.ts';
@@ -47,7 +48,7 @@ export interface PodManagerOptions {
   readonly dns: NodeDns | undefined;
   readonly podsDirectory: string;
   readonly logsDirectory: string;
-  readonly sharedVolumeDirectory: string | undefined;
+  readonly localMounts: LocalMounts;
   readonly staticPodPath: string | undefined;
   readonly imageFallback: boolean;
   readonly seccompDefault: boolean;
@@ -110,7 +111,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
         metrics: options.metrics.volumes,
         tokens,
         directories,
-        sharedVolumeDirectory: options.sharedVolumeDirectory,
+        localMounts: options.localMounts,
         fileOwners,
         mountsImages,
         node,

@@ -1,111 +1,139 @@
 /**
- * Tar archives of files that containers wrote. The system's `tar` runs as root in a user namespace with the cluster's
+ * Tar streams of files that containers wrote. The system's `tar` runs as root in a user namespace with the cluster's
  * mapping, so it reads the files of subordinate ids, and an archive has the owners that containers see.
+ *
+ * GNU tar opens each file relative to its parent's descriptor and without following links, so a pod that swaps a directory for a
+ * symlink can't lead it out of the tree. When it unpacks into an empty directory, it creates the symlinks that point outside last,
+ * so no member of an archive is written through one.
  */
 import { once } from 'node:events';
-import { chmodSync, existsSync, lstatSync, mkdtempSync, readdirSync, renameSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { OperatingError, codeOf } from '@flotilla/base';
+import type { Readable, Writable } from 'node:stream';
+import { OperatingError, markHandled } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
-import { removeTree } from './remove-tree.ts';
 import { toolEnvironment } from './tools.ts';
 import { hasSubordinateIds, newUserNamespaceArgs } from './user-namespace.ts';
 
-export interface ArchiveOptions {
-  /** `-` is standard input or output. */
-  readonly archive: string;
-  readonly signal: AbortSignal;
-}
+const isLinux = process.platform === 'linux';
+/** The end of a program's messages that is kept. */
+const maxMessageLength = 4_000;
 
 /**
- * Compresses if the archive's name says so. An existing file is replaced only by a complete archive.
- * @returns the warnings of `tar`, such as that a file changed while it was read
+ * Yields a directory as an uncompressed archive. On Linux, equal trees give equal bytes.
+ * @returns what `tar` says about files that changed while they were read; empty if none did
  * @throws OperatingError `ARCHIVE_FAILED`
  */
-export async function packTree(directory: string, { archive, signal }: ArchiveOptions): Promise<string> {
-  // GNU tar exits with 1 for a file that changed.
-  const options = { directory, signal, maxCode: process.platform === 'linux' ? 1 : 0 };
-  if (archive === '-') return runTar(['-cf', '-', '.'], options);
-  const target = resolve(archive);
-  if (!existsSync(`${dirname(target)}/`))
-    throw new OperatingError('ARCHIVE_FAILED', `there is no directory ${dirname(target)}: create it first`);
-  // A link, a device or a pipe must not be replaced.
-  if (lstatSync(target, { throwIfNoEntry: false })?.isFile() === false) return runTar(['-caf', target, '.'], options);
-  const draft = join(mkdtempSync(join(dirname(target), '.export-')), basename(target));
+export async function* packTree(directory: string, signal: AbortSignal): AsyncGenerator<Buffer, string> {
+  const flags = isLinux ? '--format=gnu --sort=name --warning=no-file-ignored' : '';
+  const tar = startIn(directory, `exec tar --numeric-owner ${flags} -cf - .`, signal);
   try {
-    const warnings = await runTar(['-caf', draft, '.'], options);
-    chmodSync(draft, 0o600);
-    renameSync(draft, target);
-    return warnings;
+    tar.stdin.end();
+    yield* tar.stdout as AsyncIterable<Buffer>;
+    const { code, messages } = await tar.ended;
+    if (code === 0) return '';
+    // GNU tar exits with 1 for a file that changed.
+    if (code === 1 && isLinux) return messages;
+    throw failure(messages);
   } finally {
-    await removeTree(dirname(draft));
+    tar.kill();
   }
 }
 
-/**
- * Replaces a directory by the content of an archive. It stays as it is unless all was unpacked.
- * @param confirm called just before the replacement, which it prevents by throwing
- * @throws OperatingError `ARCHIVE_FAILED`
- */
-export async function unpackTree(
+export interface Unpacking {
+  /** Resolves when `tar` has taken the bytes. @throws OperatingError `ARCHIVE_FAILED` */
+  write(bytes: Uint8Array): Promise<void>;
+  /** @throws OperatingError `ARCHIVE_FAILED`, also for an archive that ends between two files */
+  finish(): Promise<void>;
+  /** Resolves when `tar` has exited, for whatever reason. */
+  readonly ended: Promise<unknown>;
+}
+
+/** Unpacks an uncompressed archive. @param directory must be empty, and nothing else may write to it */
+export function unpackTree(directory: string, signal: AbortSignal): Unpacking {
+  // GNU tar accepts an archive that was cut between two files, but with this option it says how the archive ended.
+  const tar = startIn(directory, `exec tar --numeric-owner ${isLinux ? '--block-number' : ''} -xpf -`, signal);
+  const ending = readTail(tar.stdout);
+  markHandled(ending);
+  const checkExit = async (): Promise<void> => {
+    const { code, messages } = await tar.ended;
+    if (code !== 0) throw failure(messages);
+  };
+  return {
+    async write(bytes) {
+      const error = await new Promise((resolve) => tar.stdin.write(bytes, resolve));
+      // `tar` has exited. That is no failure if only the padding after the archive's end was left.
+      if (error) await checkExit();
+    },
+    async finish() {
+      tar.stdin.end();
+      await checkExit();
+      if (isLinux && !(await ending).includes('** Block of NULs **')) throw failure('the archive is incomplete');
+    },
+    ended: Promise.allSettled([tar.ended]),
+  };
+}
+
+/** Writes a tree's files to the disk. @throws OperatingError `ARCHIVE_FAILED` */
+export async function syncTree(directory: string, signal: AbortSignal): Promise<void> {
+  const { code, messages } = await runIn(directory, isLinux ? 'exec sync -f .' : 'exec sync', signal);
+  if (code !== 0) throw failure(`the files were not written to the disk: ${messages}`);
+}
+
+/** The disk usage of a tree, including the directories that containers have closed to this user. @throws OperatingError `ARCHIVE_FAILED` */
+export async function measureTree(
   directory: string,
-  { archive, signal }: ArchiveOptions,
-  confirm: () => Promise<void>,
-): Promise<void> {
-  const draft = mkdtempSync(join(dirname(directory), '.import-'));
-  try {
-    // Containers run as users of their own. An entry for `.` overrides this.
-    chmodSync(draft, 0o777);
-    const args = ['-xpf', archive === '-' ? archive : resolve(archive)];
-    const output = await runTar(args, { directory: draft, signal, maxCode: 0, reportsEnd: true });
-    if (output.includes('** End of File **')) throw new OperatingError('ARCHIVE_FAILED', 'the archive is incomplete');
-    if (!mayHaveFiles(draft) && mayHaveFiles(directory))
-      throw new OperatingError('ARCHIVE_FAILED', 'the archive has no files');
-    await confirm();
-    renameSync(directory, `${draft}.old`);
-    renameSync(draft, directory);
-    await removeTree(`${draft}.old`);
-  } finally {
-    await removeTree(draft);
-  }
+  signal: AbortSignal,
+): Promise<{ readonly bytes: number; readonly hasFiles: boolean }> {
+  // `du` fails if a file vanishes, but still prints the total.
+  const script = 'first=$(find . ! -name . -prune -print -quit) || exit; echo "${#first}"; exec du -sk .';
+  const { output, messages } = await runIn(directory, script, signal);
+  const [, firstLength, kibibytes] = /^(\d+)\n\s*(\d+)/.exec(output) ?? [];
+  if (kibibytes === undefined) throw failure(messages);
+  return { bytes: Number(kibibytes) * 1024, hasFiles: firstLength !== '0' };
 }
 
-/** Also true for a directory that a container has closed to this user. */
-export function mayHaveFiles(directory: string): boolean {
-  try {
-    return readdirSync(directory).length > 0;
-  } catch (error) {
-    if (codeOf(error) !== 'EACCES') throw error;
-    return true;
-  }
+function failure(messages: string): OperatingError {
+  return new OperatingError('ARCHIVE_FAILED', messages || 'the operation was interrupted');
 }
 
-interface TarOptions {
-  readonly directory: string;
-  readonly signal: AbortSignal;
-  /** The highest exit code that counts as success. */
-  readonly maxCode: number;
-  /** GNU tar accepts an archive that was cut between two files. With this, its output says so. */
-  readonly reportsEnd?: boolean;
+interface Exit {
+  /** Null after a signal. */
+  readonly code: number | null;
+  readonly messages: string;
 }
 
-/** `tar -C` would interpret backslashes in the path. */
-const inDirectory = 'cd "$0" || exit 2; exec tar --numeric-owner "$@"';
+interface Started {
+  readonly stdin: Writable;
+  readonly stdout: Readable;
+  readonly ended: Promise<Exit>;
+  kill(): void;
+}
 
-async function runTar(args: readonly string[], options: TarOptions): Promise<string> {
-  const { directory, signal, maxCode, reportsEnd = false } = options;
-  // Other tars ignore the variable.
-  const script = reportsEnd ? `export TAR_OPTIONS=--block-number; ${inDirectory} >&2` : inDirectory;
-  const asRoot = hasSubordinateIds() ? ['unshare', ...newUserNamespaceArgs()] : [];
-  const [program = '', ...argv] = [...asRoot, 'sh', '-c', script, directory, ...args];
+function startIn(directory: string, script: string, signal: AbortSignal): Started {
   signal.throwIfAborted();
-  const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['inherit', 'inherit', 'pipe'] });
-  const kill = (): void => void child.kill();
+  const asRoot = hasSubordinateIds() ? ['unshare', ...newUserNamespaceArgs()] : [];
+  // `tar -C` would interpret backslashes in the path.
+  const [program = '', ...argv] = [...asRoot, 'sh', '-c', `cd "$0" || exit 2; ${script}`, directory];
+  const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });
+  // Each write gets the error too.
+  child.stdin.on('error', () => child.stdin.destroy());
+  const kill = (): void => void child.kill('SIGKILL');
   signal.addEventListener('abort', kill);
-  const [output] = await Promise.all([text(child.stderr), once(child, 'exit')]).finally(() =>
-    signal.removeEventListener('abort', kill),
-  );
-  if ((child.exitCode ?? Infinity) <= maxCode) return output;
-  throw new OperatingError('ARCHIVE_FAILED', output.replace(/^block \d+: .*\n/gm, '').trim() || 'tar was interrupted');
+  const ended = Promise.all([readTail(child.stderr), once(child, 'exit')])
+    .then(([messages]) => ({ code: child.exitCode, messages: messages.trim() }))
+    .finally(() => signal.removeEventListener('abort', kill));
+  markHandled(ended);
+  return { stdin: child.stdin, stdout: child.stdout, ended, kill };
+}
+
+async function runIn(directory: string, script: string, signal: AbortSignal): Promise<Exit & { output: string }> {
+  const { stdin, stdout, ended } = startIn(directory, script, signal);
+  stdin.end();
+  const [output, exit] = await Promise.all([readTail(stdout), ended]);
+  return { ...exit, output };
+}
+
+async function readTail(stream: Readable): Promise<string> {
+  let tail = '';
+  for await (const text of stream.setEncoding('utf8')) tail = (tail + String(text)).slice(-maxMessageLength);
+  return tail;
 }

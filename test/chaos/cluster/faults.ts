@@ -85,23 +85,23 @@ async function kill(machine: ChaosMachine, component: Component): Promise<void> 
 async function replace(plan: Replacement, fleet: Fleet): Promise<void> {
   const machine = fleet.machine(plan.machine);
   const server = fleet.serverBesides(machine);
-  if (plan.kind === 'leave') await interrupt(machine.start('leave'), plan.removal, machine);
+  if (plan.kind === 'leave') await interrupt(machine.start('leave', '--yes'), plan.removal, machine);
   else {
     await machine.powerOff();
     // A node that is still Ready would be drained, and nothing can confirm that on a machine that is off.
-    const remove = ['node', 'remove', machine.name, '--force'];
+    const remove = ['node', 'remove', machine.name, '--force', '--yes'];
     const by = plan.removal.by === 'power' ? 'SIGKILL' : plan.removal.by;
     await interrupt(server.start(...remove), { ...plan.removal, by }, server);
     await server.run(remove, /there is no node/);
     await boot(machine);
   }
-  if (machine.hasRecord) await machine.run(['leave']);
+  if (machine.hasRecord) await machine.run(['leave', '--yes']);
 
   let token = await tokenFor(machine, server);
   if (!(await interrupt(machine.startSetUp('join', token), plan.join, machine))) return;
   // A server's token is bound to a file in /run, which a join removes when it is complete.
   const isSpent = plan.join.by === 'power' || (plan.undoesJoin && machine.hasJoined);
-  if (plan.undoesJoin && machine.hasRecord) await machine.run(['leave']);
+  if (plan.undoesJoin && machine.hasRecord) await machine.run(['leave', '--yes']);
   if (isSpent && machine.role === 'server') token = await tokenFor(machine, server);
   await machine.stopSupervisor();
   await machine.setUp('join', token);
@@ -148,14 +148,14 @@ async function startOver({ kind, machine: name }: Disaster, fleet: Fleet, worklo
   await Promise.all(lost.map((server) => server.powerOff()));
   const wipe = async (server: ChaosMachine): Promise<void> => {
     await server.powerOn();
-    await server.run(['leave', '--force']);
+    await server.run(['leave', '--force', '--yes']);
   };
   if (kind === 'restore') await Promise.all(lost.map(wipe));
   else await first.stopSupervisor();
   workload.writers.rollBackTo(keptUntilMs);
   await (kind === 'restore' ? first.setUp('restore', backup, passphraseFlag) : first.setUp('recover'));
   await loadImage(fleet, first);
-  for (const server of others) await first.run(['node', 'remove', server.name, '--force']);
+  for (const server of others) await first.run(['node', 'remove', server.name, '--force', '--yes']);
   if (kind === 'recover') await Promise.all(lost.map(wipe));
   await joinAll(others, first);
 }

@@ -1,7 +1,6 @@
 /** `flotilla destroy`: stops a local cluster, and removes its state. */
 import { realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { createInterface } from 'node:readline';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
 import {
   type PodWait,
@@ -12,6 +11,7 @@ import {
   removeRegistrations,
 } from '@flotilla/cluster';
 import { destroyState } from '@flotilla/cluster/maintenance';
+import { askYesOrNo } from '../terminal/ask.ts';
 import { ownCommand, pathWord, shellWord, stateFlag } from '../terminal/hints.ts';
 import { refuseConflict } from '../terminal/project-conflicts.ts';
 import { clusterName, describePlace, localClusters, projectPath } from '../terminal/project.ts';
@@ -74,14 +74,5 @@ function chooseState({ name, stateDir }: DestroyOptions): StateDirectory {
 
 async function confirm(what: string): Promise<void> {
   if (!process.stdin.isTTY) throw new OperatingError('NOT_CONFIRMED', `this would remove ${what}: confirm with --yes`);
-  const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  process.stderr.write(`Remove ${what}?\n`);
-  terminal.setPrompt('[y/N] ');
-  terminal.prompt();
-  // Ctrl-C and Ctrl-D end the lines.
-  const answer = await terminal[Symbol.asyncIterator]().next();
-  terminal.close();
-  if (answer.done === true || !/^y(es)?$/i.test(answer.value.trim())) {
-    throw new OperatingError('NOT_CONFIRMED', 'nothing was removed');
-  }
+  if (!(await askYesOrNo(`Remove ${what}?`))) throw new OperatingError('NOT_CONFIRMED', 'nothing was removed');
 }

@@ -5,6 +5,7 @@ import { OperatingError, systemClock } from '@flotilla/base';
 import { defaultMachineState, readRunning, stateDirectoryAt } from '@flotilla/cluster';
 import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/cluster/machine';
 import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
+import { askYesOrNo } from '../terminal/ask.ts';
 import { ownCommand, pathWord } from '../terminal/hints.ts';
 import { type ClusterChoice, chooseKubeconfig, chooseMachine, stateOfKubeconfig } from './choose-cluster.ts';
 import type { ProgramContext } from './context.ts';
@@ -34,9 +35,13 @@ export interface InitFlags extends SetUpFlags {
   readonly datastoreKeyfile?: string;
 }
 
-export interface RemoveFlags extends ClusterChoice {
-  readonly kubeconfig?: string;
+export interface LeaveFlags extends StateFlags {
   readonly force?: boolean;
+  readonly yes?: boolean;
+}
+
+export interface RemoveFlags extends ClusterChoice, LeaveFlags {
+  readonly kubeconfig?: string;
 }
 
 /** The supervisor does not load this. */
@@ -140,9 +145,23 @@ export function resume(flags: StateFlags, program: ProgramContext): Promise<void
   return runMachine(machineContext(flags, program));
 }
 
-export async function leave(flags: StateFlags & { readonly force?: boolean }, program: ProgramContext): Promise<void> {
+/** The warning is shown with `--yes` too. */
+function confirmation({ yes = false }: LeaveFlags, question: string): (warning: string) => Promise<void> {
+  return async (warning) => {
+    process.stderr.write(`${warning}\n`);
+    if (yes) return;
+    if (!process.stdin.isTTY)
+      throw new OperatingError('NOT_CONFIRMED', 'this would strand these claims: confirm with --yes');
+    if (!(await askYesOrNo(question))) throw new OperatingError('NOT_CONFIRMED', 'nothing was changed');
+  };
+}
+
+export async function leave(flags: LeaveFlags, program: ProgramContext): Promise<void> {
   const { leaveCluster } = await load();
-  await leaveCluster(machineContext(flags, program), { force: flags.force ?? false });
+  await leaveCluster(machineContext(flags, program), {
+    force: flags.force ?? false,
+    confirm: confirmation(flags, 'Leave the cluster anyway?'),
+  });
   program.screen.write('This machine has left its cluster.\n');
 }
 
@@ -151,7 +170,7 @@ export async function removeNode(name: string, flags: RemoveFlags, program: Prog
     load(),
     import('./with-client.ts'),
   ]);
-  const removal = { name, force: flags.force ?? false };
+  const removal = { name, force: flags.force ?? false, confirm: confirmation(flags, `Remove node ${name} anyway?`) };
   const machine = flags.kubeconfig === undefined ? chooseMachine(flags) : undefined;
   const context = machineContext({ stateDir: machine?.root ?? flags.stateDir }, program);
   if (machine) await removeMachine(removal, context);

@@ -1,6 +1,7 @@
 /** `flotilla status`: prints the state of a local cluster, of this machine's cluster, or of a kubeconfig's. */
 import { systemClock } from '@flotilla/base';
 import { observeCluster, openAdminClients } from '@flotilla/cluster/observe';
+import { volumeProblems } from '@flotilla/cluster/volume-problems';
 import { renderView } from '../view/render.ts';
 import {
   type ClusterChoice,
@@ -33,11 +34,13 @@ async function localStatus(choice: ClusterChoice): Promise<string> {
     running;
   const admin = await openAdminClients({ kubeconfig, store: { endpoints: brainEndpoints, tls: storeCredential } });
   try {
-    const view = await observeCluster(admin, new AbortController().signal);
+    const { signal } = new AbortController();
+    const view = await observeCluster(admin, signal);
     const state = ready ? 'up' : 'starting';
     const head = `cluster ${cluster} (${configFile}) is ${state}: ${server}, supervisor process ${pid}`;
     const sentence = pods === '' ? '' : `\n${pods}`;
-    const problems = (running.problems ?? []).map((problem) => `\n! ${problem}`).join('');
+    const ofVolumes = ready ? await volumeProblems({ api: admin.api, clock: systemClock, signal }) : [];
+    const problems = [...(running.problems ?? []), ...ofVolumes].map((problem) => `\n! ${problem}`).join('');
     return `${head}${sentence}${problems}\n\n${renderView(view, processes)}`;
   } finally {
     admin.close();

@@ -9,20 +9,13 @@ import {
   type PodTemplateSpec,
   type StatefulSet,
   controllerReference,
+  ephemeralClaimName,
   podTemplateHash,
   pods,
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { foreseenPod } from '@flotilla/apiserver';
-import {
-  daemonPod,
-  eligibilityOf,
-  ephemeralClaimName,
-  firstOrdinal,
-  memberClaims,
-  memberPod,
-  podOfTemplate,
-} from '@flotilla/controllers';
+import { daemonPod, eligibilityOf, firstOrdinal, memberClaims, memberPod, podOfTemplate } from '@flotilla/controllers';
 import type { ComingPod } from '@flotilla/scheduler';
 
 interface WorkloadPods {

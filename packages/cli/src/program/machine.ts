@@ -1,7 +1,7 @@
 /** The flags of `flotilla init`, `join`, `resume` and `leave`. */
 import { defaultMachineState } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
-import type { InitFlags, SetUpFlags, StateFlags } from '../commands/machine.ts';
+import type { InitFlags, LeaveFlags, SetUpFlags, StateFlags } from '../commands/machine.ts';
 import type { ProgramContext } from '../commands/context.ts';
 
 const load = () => import('../commands/machine.ts');
@@ -23,12 +23,13 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
     .description('run a machine that has been set up, until stopped; the systemd unit runs this')
     .action(async (flags: StateFlags) => (await load()).resume(flags, context));
   withMachineState(program.command('leave'))
-    .description('drain this machine, remove it from its cluster, and clean it')
+    .description('drain this machine, remove it from its cluster, and clean it; the files of its volumes are kept')
     .option(
       '--force',
       'skip the drain, and clean the machine even if it is the last server or the cluster is unreachable',
     )
-    .action(async (flags: StateFlags & { force?: boolean }) => (await load()).leave(flags, context));
+    .option('-y, --yes', 'do not ask before stranding the claims whose data is on this machine')
+    .action(async (flags: LeaveFlags) => (await load()).leave(flags, context));
 }
 
 export function withMachineState(command: Command): Command {

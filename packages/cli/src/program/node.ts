@@ -30,6 +30,7 @@ export function addNodeCommands(program: Command, context: ProgramContext): void
     )
     .option('--kubeconfig <file>', "an administrator's kubeconfig, which is enough to remove a worker")
     .option('--force', 'do not drain a node that is still Ready')
+    .option('-y, --yes', 'do not ask before stranding the claims whose data is on the node')
     .action(async (name: string, flags: RemoveFlags) =>
       (await import('../commands/machine.ts')).removeNode(name, flags, context),
     );

@@ -1,7 +1,7 @@
 /** `flotilla leave`, and the undoing of a set-up that failed. Both can be repeated after any interruption. */
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
-import { OperatingError, endAll, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, codeOf, endAll, messageOf, timeoutSignal } from '@flotilla/base';
 import type { Member } from '@flotilla/etcd-client';
 import { checkRemoval, listMembers, removeLearner, removeMember } from '../components/host/membership/members.ts';
 import { nodeCertificateFile } from '../components/host/node-credential.ts';
@@ -9,6 +9,7 @@ import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { type MachineRecord, readMachineRecord } from '../state/machine-record.ts';
 import { readRunning } from '../state/running-file.ts';
 import { revokeNode, revokeOwnNode } from '../trust/enrollment.ts';
+import { type Confirm, claimsOnNode, confirmStranding } from '../volumes/stranded-claims.ts';
 import { cleanMachine } from './clean.ts';
 import { type ClusterClients, withClients, withNodeClient } from './clients.ts';
 import { type MachineContext, requireRecord } from './context.ts';
@@ -23,12 +24,18 @@ export const serverLabel = 'node-role.kubernetes.io/control-plane';
 
 const undoTimeoutMs = 20_000;
 
+export interface LeaveOptions {
+  /** Skips the drain, and cleans the machine even if the cluster can't be told or ends with it. */
+  readonly force: boolean;
+  /** Called before anything changes, if the machine has the data of claims. */
+  readonly confirm: Confirm;
+}
+
 /**
- * Drains the node, removes the machine from its cluster, and cleans it.
- * @param force skips the drain, and cleans the machine even if the cluster can't be told or ends with it
- * @throws OperatingError `CLUSTER_UNREACHABLE`, `LAST_SERVER`, `REMOVAL_UNSAFE`, `NOT_READY`; the machine then stays
+ * Drains the node, removes the machine from its cluster, and cleans it. The files of its volumes are kept.
+ * @throws OperatingError `NOT_CONFIRMED`, `CLUSTER_UNREACHABLE`, `LAST_SERVER`, `REMOVAL_UNSAFE`, `NOT_READY`; the machine then stays
  */
-export async function leaveCluster(context: MachineContext, { force }: { readonly force: boolean }): Promise<void> {
+export async function leaveCluster(context: MachineContext, { force, confirm }: LeaveOptions): Promise<void> {
   const { state, report } = context;
   refuse(privilegeProblems());
   const record = requireRecord(state);
@@ -37,16 +44,28 @@ export async function leaveCluster(context: MachineContext, { force }: { readonl
     const left = await undoSetUp(context);
     return left === undefined ? undefined : report(left);
   }
+  let hasAsked = false;
+  const askAbout = async (claims: readonly string[]): Promise<void> => {
+    if (!hasAsked) await confirmStranding(confirm, record.nodeName, claims);
+    hasAsked = true;
+  };
   try {
     const leave = (await hasIdentity(record, context)) ? withdraw : withdrawMember;
-    await withClients(context, record, (clients) => leave(clients, { record, force }, context));
+    await withClients(context, record, (clients) => leave(clients, { record, force, askAbout }, context));
   } catch (error) {
     context.signal.throwIfAborted();
-    if (!force) throw withForceHint(error);
+    if (!force || codeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error);
+    await askAbout(claimsOnDisk(state.volumes));
     report(notToldText(record, error));
   }
   await stopMachine(context);
   await cleanMachine(context, record);
+}
+
+/** For a machine that can't ask its cluster. A volume's directory has a name that ends with `_NAMESPACE_CLAIM`. */
+function claimsOnDisk(volumes: string): readonly string[] {
+  const names = existsSync(volumes) ? readdirSync(volumes).filter((name) => name.startsWith('pvc-')) : [];
+  return [...new Set(names.map((name) => name.split('_').slice(-2).join('/')))].sort();
 }
 
 /** False for a node that has been removed. Its name may belong to another machine by now. */
@@ -74,11 +93,13 @@ function notToldText({ nodeName }: MachineRecord, error: unknown): string {
 interface Leaving {
   readonly record: MachineRecord;
   readonly force: boolean;
+  /** Lets the user confirm that these claims are stranded. */
+  askAbout(claims: readonly string[]): Promise<void>;
 }
 
 async function withdraw(
   { api, store }: ClusterClients,
-  { record, force }: Leaving,
+  { record, force, askAbout }: Leaving,
   context: MachineContext,
 ): Promise<void> {
   const { state, signal, report } = context;
@@ -86,11 +107,12 @@ async function withdraw(
   if (role === 'server') {
     const servers = await api.resource(nodes).list({ labelSelector: serverLabel, signal });
     const isLast = servers.items.every(({ metadata }) => metadata.name === nodeName);
-    if (isLast && force) return;
+    if (isLast && force) return askAbout(await claimsOnNode({ api, signal }, nodeName));
     const text = `${nodeName} is the last server, and the cluster ends with it: --force deletes the cluster`;
     if (isLast) throw new OperatingError('LAST_SERVER', text);
   }
   if (store) await checkRemoval(store, nodeName);
+  await askAbout(await claimsOnNode({ api, signal }, nodeName));
   if (!force && readRunning(state.running)) await drainNode(api, nodeName, context);
   // The member must run until then: its own vote may be needed.
   if (store && (await removeMember(store, nodeName))) report('left the store');

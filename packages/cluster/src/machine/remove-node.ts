@@ -17,6 +17,7 @@ import { nodeIdentity } from '../plan/worker.ts';
 import type { RunningCluster } from '../state/running-file.ts';
 import { type StateDirectory, replaceFile, stateDirectoryAt } from '../state/state-directory.ts';
 import { revokeNode } from '../trust/enrollment.ts';
+import { type Confirm, claimsOnNode, confirmStranding } from '../volumes/stranded-claims.ts';
 import { type ClusterClients, withClients } from './clients.ts';
 import { type MachineContext, requireRecord } from './context.ts';
 import { drainNode, findNode } from './drain.ts';
@@ -27,6 +28,8 @@ export interface NodeRemoval {
   readonly name: string;
   /** Skips the drain of a node that is still Ready. */
   readonly force: boolean;
+  /** Called before anything changes, if the node has the data of claims. */
+  readonly confirm: Confirm;
 }
 
 type Removing = Pick<MachineContext, 'clock' | 'signal' | 'report'>;
@@ -74,7 +77,7 @@ export async function removeLocalNode(
     context.report(`stopped ${name}; \`node add ${name}\` brings it back`);
   }
   if (readNodeChanges(state).removed.includes(name)) await revokeLocalKeys(api, state, name);
-  await removeNode({ api, store: undefined }, { name, force: force || isLocal }, context);
+  await removeNode({ api, store: undefined }, { ...removal, force: force || isLocal }, context);
 }
 
 /** A local node has the key that the supervisor issued, and perhaps one that its kubelet rotated to. */
@@ -94,7 +97,7 @@ async function revokeLocalKeys(api: ClusterClients['api'], state: StateDirectory
 /** Deletes the node's pods without waiting, StatefulSets' too: the user has said that the machine is gone. */
 async function removeNode(
   { api, store }: ClusterClients,
-  { name, force }: NodeRemoval,
+  { name, force, confirm }: NodeRemoval,
   context: Removing,
 ): Promise<void> {
   const { signal, report } = context;
@@ -106,6 +109,7 @@ async function removeNode(
     throw new OperatingError('NODE_NOT_FOUND', `there is no node ${name}: see \`flotilla get nodes\``);
   }
   if (store) await checkRemoval(store, name);
+  await confirmStranding(confirm, name, await claimsOnNode({ api, signal }, name));
   if (!force) await drainNode(api, name, context);
   if (store && (await removeMember(store, name))) report(faultTolerance(await listMembers(store)));
   await revokeNode(api, name);

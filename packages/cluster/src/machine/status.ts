@@ -10,6 +10,7 @@ import { machinePorts } from '../config/machine-spec.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 import { type RunningProcess, readRunning } from '../state/running-file.ts';
 import { statusReport } from '../trust/objects.ts';
+import { volumeProblems } from '../volumes/volume-problems.ts';
 import { openStore, withClients } from './clients.ts';
 import { type MachineContext, requireRecord } from './context.ts';
 import { whyNotReady } from './drain.ts';
@@ -50,10 +51,11 @@ export async function clusterStatus(
   { clock, signal }: Pick<MachineContext, 'clock' | 'signal'>,
   observed?: readonly MemberReport[],
 ): Promise<ClusterStatus> {
-  const [{ items }, report, schedule] = await Promise.all([
+  const [{ items }, report, schedule, ofVolumes] = await Promise.all([
     api.resource(nodes).list({ signal }),
     unlessNotFound(api.resource(configMaps).get(statusReport, { signal })),
     readSchedule(api, signal).catch(messageOf),
+    volumeProblems({ api, clock, signal }),
   ]);
   const members = observed ?? (JSON.parse(report?.data?.['members'] ?? '[]') as readonly MemberReport[]);
   const all = items.map(nodeStatus);
@@ -64,6 +66,7 @@ export async function clusterStatus(
   const problems = [
     ...memberProblems(members),
     ...nodeProblems(all, times),
+    ...ofVolumes,
     ...(typeof schedule === 'string' ? [schedule] : []),
   ];
   return { problems, members, nodes: all, lastBackupMs: timeOf(report?.data?.['lastBackup']), processes: [] };

@@ -3,6 +3,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   controllerReference,
+  ephemeralClaimName,
   isControlledBy,
   isFinished,
   isTerminating,
@@ -12,7 +13,6 @@ import {
 import { isAlreadyExists, isNamespaceTerminating, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { ephemeralClaimName } from '../volume-protection/claims-of-pod.ts';
 
 function needsClaims(pod: Pod): boolean {
   return !isTerminating(pod) && !isFinished(pod) && pod.spec.volumes?.some(({ ephemeral }) => ephemeral) === true;

@@ -16,6 +16,7 @@ import {
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
+  pods,
   provisionedByAnnotation,
   selectedNodeAnnotation,
   storageClassOf,
@@ -28,6 +29,7 @@ import type { Index } from '../caches/caches.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 import { release } from '../ownership/finalizer.ts';
 import { type VolumeLocation, type VolumePlace, hostnameOf, selectedNode, sharedMachine } from './places.ts';
+import { registerUpkeep } from './upkeep.ts';
 
 /** Keeps a volume until its directory is removed, no matter who deletes the volume. */
 const finalizer = 'external-provisioner.volume.kubernetes.io/finalizer';
@@ -40,7 +42,7 @@ export const localVolumeProvisioner: ControllerDefinition = {
   name: 'local-volume-provisioner',
   serviceAccount: 'persistent-volume-binder',
   workers: 2,
-  reads: [persistentVolumeClaims, persistentVolumes, storageClasses, nodes, configMaps],
+  reads: [persistentVolumeClaims, persistentVolumes, storageClasses, nodes, configMaps, pods],
   register(context) {
     const { caches, enqueueOn, settings } = context;
     const { localVolumes } = settings;
@@ -70,6 +72,7 @@ export const localVolumeProvisioner: ControllerDefinition = {
             .map((claim) => `claim ${keyOf(claim)}`)
         : [],
     );
+    const maintain = registerUpkeep(context, (name) => `volume ${name}`);
     return async (key, signal) => {
       const [sort, name = ''] = key.split(' ');
       if (sort === 'claim') {
@@ -80,6 +83,7 @@ export const localVolumeProvisioner: ControllerDefinition = {
         }
       } else {
         const volume = caches.of(persistentVolumes).get(name);
+        await maintain(name, signal);
         if (volume) await reclaim(context, { place, volume }, signal);
       }
     };
@@ -142,14 +146,19 @@ interface NewVolume extends Pick<Provisioning, 'claim' | 'storageClass'>, Volume
   readonly name: string;
 }
 
-function volumeFor({ claim, storageClass, name, labels, source }: NewVolume): PersistentVolume {
+function volumeFor({ claim, storageClass, name, labels, annotations, source }: NewVolume): PersistentVolume {
   const { accessModes, resources } = claim.spec;
   const { namespace, uid, resourceVersion } = claim.metadata;
   const { apiVersion, kind } = persistentVolumeClaims;
   return {
     apiVersion: persistentVolumes.apiVersion,
     kind: persistentVolumes.kind,
-    metadata: { name, labels, annotations: { [provisionedByAnnotation]: localProvisioner }, finalizers: [finalizer] },
+    metadata: {
+      name,
+      labels,
+      annotations: { ...annotations, [provisionedByAnnotation]: localProvisioner },
+      finalizers: [finalizer],
+    },
     spec: {
       accessModes,
       capacity: { storage: resources?.requests?.['storage'] ?? '0' },

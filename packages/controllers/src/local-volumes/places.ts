@@ -5,21 +5,25 @@ import {
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  directoriesAnnotation,
   everyNode,
   nodeVolumesPath,
   nodes,
+  placeOnNode,
   removedVolumesAnnotation,
   selectedNodeAnnotation,
   volumeDirectoryName,
   volumeNodeLabel,
   volumePerNodeAnnotation,
 } from '@flotilla/api';
+import { syncDirectory } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
 import type { LocalVolumes } from '../framework/settings.ts';
 
 /** The parts of a PersistentVolume that say where it is. */
 export interface VolumeLocation {
   readonly labels?: Readonly<Record<string, string>>;
+  readonly annotations?: Readonly<Record<string, string>>;
   readonly source: Pick<PersistentVolume['spec'], 'hostPath' | 'local' | 'nodeAffinity'>;
 }
 
@@ -38,7 +42,9 @@ export function sharedMachine({ directory, remove }: LocalVolumes): VolumePlace 
       await mkdir(path, { recursive: true });
       // Containers run as users of their own.
       await chmod(path, 0o777);
-      return { source: { hostPath: { path, type: 'DirectoryOrCreate' } } };
+      // The PersistentVolume is the record that the directory exists, so the directory must survive a power loss first.
+      await syncDirectory(directory);
+      return { source: { hostPath: { path, type: 'Directory' } } };
     },
     async remove(volume) {
       const name = volumeDirectoryName(volume);
@@ -65,18 +71,11 @@ export function selectedNode(caches: Caches): VolumePlace {
         throw new Error(`the kubelet of node ${name} keeps no volumes`);
       }
       const isPerNode = metadata.annotations?.[volumePerNodeAnnotation] === 'true';
-      const matchExpressions = [
-        {
-          key: hostnameLabel,
-          ...(isPerNode ? { operator: 'Exists' } : { operator: 'In', values: [hostnameOf(node)] }),
-        },
-      ];
+      const { labels, nodeAffinity } = placeOnNode(isPerNode ? everyNode : hostnameOf(node));
       return {
-        labels: { [volumeNodeLabel]: isPerNode ? everyNode : hostnameOf(node) },
-        source: {
-          local: { path: `${nodeVolumesPath}/${directoryName}` },
-          nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } },
-        },
+        labels,
+        annotations: { [directoriesAnnotation]: '{}' },
+        source: { local: { path: `${nodeVolumesPath}/${directoryName}` }, nodeAffinity },
       };
     },
     async remove({ metadata }) {

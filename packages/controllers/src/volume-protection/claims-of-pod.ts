@@ -1,5 +1,5 @@
 /** The claims that a pod uses: those that it names, and those that are made for it alone. */
-import type { Pod } from '@flotilla/api';
+import { type Pod, claimNamesOf } from '@flotilla/api';
 import type { Index } from '../caches/caches.ts';
 
 /** Pods by `namespace/name` of the claims that they use. */
@@ -7,14 +7,3 @@ export const byClaim: Index<Pod> = {
   name: 'claim',
   valuesOf: (pod) => claimNamesOf(pod).map((name) => `${pod.metadata.namespace}/${name}`),
 };
-
-function claimNamesOf({ metadata, spec }: Pod): readonly string[] {
-  return (spec.volumes ?? []).flatMap(({ name, persistentVolumeClaim, ephemeral }) => {
-    if (persistentVolumeClaim) return [persistentVolumeClaim.claimName];
-    return ephemeral ? [ephemeralClaimName(metadata.name, name)] : [];
-  });
-}
-
-export function ephemeralClaimName(pod: string, volume: string): string {
-  return `${pod}-${volume}`;
-}

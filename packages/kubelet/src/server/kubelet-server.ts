@@ -1,5 +1,5 @@
 /**
- * The kubelet's HTTPS server: logs, health, usage and pods, and exec, attach and port forwarding. A client of this server can
+ * The kubelet's HTTPS server: logs, health, usage, pods and volumes' files, and exec, attach and port forwarding. A client of this server can
  * run programs, so by default nothing is open: `access` authenticates and authorizes each request.
  */
 import { createServer, type Server } from 'node:https';
@@ -16,10 +16,12 @@ import { cadvisorMetrics, resourceMetrics } from '../stats/exposition.ts';
 import { probeMetrics, type PodProbeCount } from '../stats/own-metrics.ts';
 import { summaryOf } from '../stats/summary.ts';
 import type { Usage } from '../stats/usage.ts';
+import type { VolumeService } from '../volume/local-volumes.ts';
 import type { Access } from './access.ts';
 import { HttpProblem } from './http-problem.ts';
 import { serveLog } from './log-route.ts';
 import { answerUpgrade, refuseUpgrade, type Upgrade } from './upgrades.ts';
+import { serveVolumes } from './volume-routes.ts';
 
 export interface KubeletServerOptions {
   readonly host: string;
@@ -35,6 +37,7 @@ export interface KubeletServerOptions {
   pods(): readonly Pod[];
   readonly nodeName: string;
   readonly usage: Usage;
+  readonly volumes: VolumeService;
   readonly stats: StatsService;
   readonly metrics: Metrics;
   readonly slis: HealthMetrics;
@@ -174,6 +177,7 @@ function json(value: unknown): ServedDocument {
 
 async function route(options: KubeletServerOptions, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const url = new URL(request.url ?? '/', 'https://kubelet');
+  if (url.pathname.startsWith('/volumes/')) return serveVolumes(options, { url, request, response });
   if (request.method !== 'GET') throw new HttpProblem(405, 'only GET is served');
   const document = Object.hasOwn(documents, url.pathname) ? documents[url.pathname] : undefined;
   if (document) {

@@ -1,6 +1,5 @@
 /** Resolves persistent volume claims. */
 import { realpathSync } from 'node:fs';
-import { join } from 'node:path';
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -9,7 +8,6 @@ import {
   controllerOf,
   persistentVolumeClaims,
   persistentVolumes,
-  volumeDirectoryName,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -54,16 +52,10 @@ export interface ClaimedPath {
 }
 
 /**
- * For a PersistentVolume that is a path on the machine.
- * @param sharedDirectory holds the volumes of the built-in provisioner. A missing one is an error: an empty one would hide the loss.
+ * For a PersistentVolume that is a path on the machine, and not of the built-in provisioner.
  * @throws OperatingError `MOUNT_FAILED`, `VOLUME_UNSUPPORTED`
  */
-export function prepareClaimedPath(volume: PersistentVolume, sharedDirectory: string | undefined): ClaimedPath {
-  const { metadata, spec } = volume;
-  const { local } = spec;
-  const name = volumeDirectoryName(volume);
-  const isShared = spec.hostPath && name !== undefined && sharedDirectory !== undefined;
-  const hostPath = isShared ? { path: join(sharedDirectory, name), type: 'Directory' } : spec.hostPath;
+export function prepareClaimedPath({ metadata, spec: { hostPath, local } }: PersistentVolume): ClaimedPath {
   if (hostPath) return { path: prepareHostPath(hostPath), takesGroup: false };
   if (local) return { path: realpathSync(prepareHostPath({ path: local.path, type: 'Directory' })), takesGroup: true };
   throw new OperatingError('VOLUME_UNSUPPORTED', `the volume ${metadata.name} is not a csi, hostPath or local volume`);

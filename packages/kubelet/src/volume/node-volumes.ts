@@ -1,18 +1,21 @@
 /**
- * The node's half of the built-in provisioner: it creates the directories of the PersistentVolumes on this node, and removes those
- * of released ones. A directory is removed only on the word of its PersistentVolume, never because there is none.
+ * The node's half of the built-in provisioner: it reports the directories that were created for a pod, so that the provisioner records
+ * them, and those that are missing. It removes those of released PersistentVolumes. A directory is removed only on the word of its PersistentVolume, never because
+ * there is none.
  */
-import { chmodSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import {
   type Node,
+  createdVolumesAnnotation,
+  directoryOnNode,
   everyNode,
   isReclaimable,
+  missingVolumesAnnotation,
   nodeVolumesPath,
   nodes,
   persistentVolumes,
   removedVolumesAnnotation,
-  volumeDirectoryName,
   volumeNodeLabel,
 } from '@flotilla/api';
 import { type ApiClient, createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
@@ -30,7 +33,11 @@ export interface NodeVolumesOptions {
   readonly logger: Logger;
 }
 
-export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): void {
+/** A disk may be mounted or lost at any time. */
+const recheckMs = 30_000;
+
+/** @returns a function to call after a directory was created */
+export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): () => void {
   const { client, nodeName, directory, clock, logger } = options;
   linkDirectory(directory);
   const informer = createInformer(client, persistentVolumes, {
@@ -42,19 +49,27 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
   let reported: Node | undefined;
 
   const reconcile = async (_: string, signal: AbortSignal): Promise<void> => {
+    const created: string[] = [];
+    const missing: string[] = [];
     const removed: string[] = [];
     for (const volume of informer.list()) {
-      const name = volumeDirectoryName(volume);
-      const path = name === undefined ? undefined : join(directory, name);
+      const own = directoryOnNode(volume, nodeName);
       if (!isReclaimable(volume)) {
-        if (path !== undefined && !existsSync(path)) makeVolume(path);
+        const exists = own !== undefined && existsSync(join(directory, own.name));
+        if (own?.wasCreated === false && exists) created.push(own.name);
+        if (own?.wasCreated === true && !exists) missing.push(own.name);
       } else if (volume.spec.persistentVolumeReclaimPolicy === 'Delete') {
-        if (path !== undefined) await removeTree(path);
+        if (own) await removeTree(join(directory, own.name));
         removed.push(volume.metadata.name);
       }
     }
-    const annotations = { [removedVolumesAnnotation]: removed.sort().join(',') };
-    if (reported?.metadata.annotations?.[removedVolumesAnnotation] === annotations[removedVolumesAnnotation]) return;
+    if (informer.list().length > 0) queue.addAfter('volumes', recheckMs);
+    const annotations = {
+      [missingVolumesAnnotation]: missing.sort().join(','),
+      [createdVolumesAnnotation]: created.sort().join(','),
+      [removedVolumesAnnotation]: removed.sort().join(','),
+    };
+    if (Object.entries(annotations).every(([key, value]) => reported?.metadata.annotations?.[key] === value)) return;
     const patch = { type: 'application/merge-patch+json', body: { metadata: { annotations } } } as const;
     reported = await client.resource(nodes).patch({ name: nodeName }, patch, { signal });
   };
@@ -68,19 +83,16 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
     enqueue();
     await runWorkers(queue, { workers: 1, reconcile, signal, logger }).finally(() => queue.close());
   });
+  return enqueue;
 }
 
 /** Replaces the link in one step: a pod may be mounting a volume. */
 function linkDirectory(directory: string): void {
   const draft = `${nodeVolumesPath}.new`;
-  for (const path of [directory, dirname(draft)]) mkdirSync(path, { recursive: true, mode: 0o700 });
+  // The directory may be a link to a disk that is not mounted. The node must still start, and say that its volumes are missing.
+  for (const path of [directory, dirname(draft)])
+    if (!lstatSync(path, { throwIfNoEntry: false })) mkdirSync(path, { recursive: true, mode: 0o700 });
   rmSync(draft, { force: true });
   symlinkSync(directory, draft);
   renameSync(draft, nodeVolumesPath);
-}
-
-function makeVolume(path: string): void {
-  mkdirSync(path);
-  // Containers run as users of their own.
-  chmodSync(path, 0o777);
 }

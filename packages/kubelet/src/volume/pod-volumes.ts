@@ -2,7 +2,7 @@
  * The volumes of one pod, as host paths. They are set up before its first container starts. While the pod runs,
  * projected files follow their ConfigMaps and Secrets, and tokens are renewed before they expire.
  */
-import type { Pod, ProjectedVolumeSource, Volume } from '@flotilla/api';
+import { type Pod, type ProjectedVolumeSource, type Volume, volumeDirectoryName } from '@flotilla/api';
 import { revisionOf, type ApiClient } from '@flotilla/api-client';
 import { OperatingError, messageOf, type Clock } from '@flotilla/base';
 import type { FileOwners } from '@flotilla/cri';
@@ -15,6 +15,7 @@ import type { ConfigWatches } from './config-watches.ts';
 import type { NodeCsi } from './csi-volumes.ts';
 import { prepareEmptyDir } from './empty-dir.ts';
 import { prepareHostPath } from './host-path.ts';
+import type { LocalMounts } from './local-mounts.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodDirectories } from './pod-directories.ts';
 import { projectedFiles, projectionBudget, projectionOf } from './projection.ts';
@@ -32,7 +33,7 @@ export interface PodVolumes {
    * @throws OperatingError `MOUNT_FAILED`; the files then stay as they are
    */
   refresh(pod: Pod, signal: AbortSignal): Promise<number>;
-  /** Unmounts the CSI volumes. Idempotent. @throws OperatingError `UNMOUNT_FAILED` */
+  /** Unmounts the CSI volumes, and releases the local ones. Idempotent. @throws OperatingError `UNMOUNT_FAILED` */
   tearDown(pod: Pod): Promise<void>;
   close(): void;
 }
@@ -44,7 +45,7 @@ export interface PodVolumesOptions {
   readonly metrics: Pick<VolumeMetrics, 'mount'>;
   readonly tokens: PodTokens;
   readonly directories: PodDirectories;
-  readonly sharedVolumeDirectory: string | undefined;
+  readonly localMounts: LocalMounts;
   /** Undefined if all containers run as one user. */
   readonly fileOwners: FileOwners | undefined;
   /** True if the runtime supports image volumes. */
@@ -151,7 +152,10 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       return path;
     };
     if (bound) {
-      const { path, takesGroup } = prepareClaimedPath(bound.persistentVolume, options.sharedVolumeDirectory);
+      const { path, takesGroup } =
+        volumeDirectoryName(bound.persistentVolume) === undefined
+          ? prepareClaimedPath(bound.persistentVolume)
+          : await options.localMounts.mount(pod, bound, signal);
       if (!takesGroup || volume.persistentVolumeClaim?.readOnly === true) return path;
       return shared(path, { unlessGiven: fsGroupChangePolicy === 'OnRootMismatch' });
     }
@@ -205,7 +209,10 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       written = pod;
       return untilRenewalMs();
     },
-    tearDown: (pod) => csi.tearDown(identityOf(pod).uid),
+    tearDown(pod) {
+      options.localMounts.release(pod);
+      return csi.tearDown(identityOf(pod).uid);
+    },
     close() {
       for (const { leave } of objects.values()) leave();
       objects.clear();

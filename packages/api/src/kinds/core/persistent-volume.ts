@@ -14,6 +14,7 @@ import { positiveAmountErrors } from '../../validation/resource-names.ts';
 import { nodeTermWarnings, warnedOf } from '../../validation/warnings.ts';
 import { accessModesText } from '../../volume/access-modes.ts';
 import { defaultSources } from '../../volume/defaults.ts';
+import { isDirectorySwitch } from '../../volume/local-volume-records.ts';
 import { sourceWarnings } from '../../volume/sources.ts';
 import { iscsiInterfaceErrors } from '../../volume/vendor-sources.ts';
 import { validateVolumeSpec, volumeSources } from './persistent-volume-spec.ts';
@@ -71,8 +72,16 @@ function withBetaLabels(affinity: Affinity, old: Affinity): Affinity {
   return nodeSelectorTerms ? { required: { nodeSelectorTerms } } : affinity;
 }
 
-/** A volume keeps its source. Only the secret that its driver needs to expand the volume may be added later. */
-function changeErrors({ spec }: PersistentVolume, { spec: old }: PersistentVolume): readonly FieldError[] {
+/**
+ * A volume keeps its source. Only the secret that its driver needs to expand the volume may be added later. Unlike in Kubernetes, a
+ * volume of the built-in provisioner may switch to another directory, and with it to another node.
+ */
+function changeErrors(volume: PersistentVolume, oldVolume: PersistentVolume): readonly FieldError[] {
+  const { spec } = volume;
+  const { hostPath, local, nodeAffinity } = spec;
+  const old = isDirectorySwitch(volume, oldVolume)
+    ? { ...oldVolume.spec, hostPath, local, nodeAffinity }
+    : oldVolume.spec;
   const sourceOf = (from: PersistentVolumeSpec): unknown =>
     Object.keys(volumeSources).map((name) => from[name as keyof PersistentVolumeSource]);
   const mayGrow = spec.csi && old.csi && old.csi.controllerExpandSecretRef === undefined;

@@ -5,6 +5,8 @@ import {
   isBound,
   isControlledBy,
   persistentVolumeClaims,
+  persistentVolumes,
+  readHold,
   storageClassOf,
   storageClasses,
 } from '@flotilla/api';
@@ -35,8 +37,8 @@ export function claimStateOf(pod: Pod, { cache }: Pick<PluginContext, 'cache'>):
       return blocked(`waiting for ephemeral volume controller to create the persistentvolumeclaim ${quoted}`);
     }
     if (claim.status?.phase === 'Lost') {
-      const volume = JSON.stringify(claim.spec.volumeName ?? '');
-      return blocked(`persistentvolumeclaim ${quoted} bound to non-existent persistentvolume ${volume}`);
+      const lost = JSON.stringify(claim.spec.volumeName ?? '');
+      return blocked(`persistentvolumeclaim ${quoted} bound to non-existent persistentvolume ${lost}`);
     }
     if (claim.metadata.deletionTimestamp !== undefined)
       return blocked(`persistentvolumeclaim ${quoted} is being deleted`);
@@ -46,6 +48,10 @@ export function claimStateOf(pod: Pod, { cache }: Pick<PluginContext, 'cache'>):
         `PVC ${namespace}/${name} was not created for pod ${namespace}/${pod.metadata.name} (pod is not owner)`,
       );
     }
+    // The volume may be on another node afterwards.
+    const volume = cache(persistentVolumes).get(claim.spec.volumeName ?? '');
+    const hold = volume && readHold(volume);
+    if (hold) return blocked(`persistentvolumeclaim ${quoted} is held for ${hold.purpose}`);
     const isDelayed = cache(storageClasses).get(storageClassOf(claim))?.volumeBindingMode === 'WaitForFirstConsumer';
     if (isBound(claim)) bound.push(claim);
     else if (isDelayed && (claim.spec.volumeName ?? '') === '') waiting.push(claim);

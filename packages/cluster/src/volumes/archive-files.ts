@@ -1,0 +1,116 @@
+/** `flotilla volume export` and `import`: between a claim and an archive on this machine, which may be compressed. */
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { createReadStream, createWriteStream, existsSync, lstatSync, renameSync, rmSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { addAbortSignal } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import { OperatingError, codeOf, syncDirectory } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import { listClaimPods } from './claim-pods.ts';
+import type { ClaimName, VolumeContext } from './context.ts';
+import { readClaim } from './read-claim.ts';
+import { type Replaced, type Replacement, replaceClaim } from './replace-claim.ts';
+import { withProgress } from './switch-copy.ts';
+
+interface ArchiveFile extends Pick<Replacement, 'node'> {
+  /** `-` is standard input or output. */
+  readonly archive: string;
+}
+
+/** An export is compressed by the end of its name, and an import is recognized by its first bytes. */
+const compressors = [
+  { program: 'gzip', suffix: /\.(gz|tgz)$/, magic: '1f8b' },
+  { program: 'bzip2', suffix: /\.(bz2|tbz2?)$/, magic: '425a68' },
+  { program: 'xz', suffix: /\.(xz|txz)$/, magic: 'fd377a585a00' },
+  { program: 'zstd', suffix: /\.(zst|tzst)$/, magic: '28b52ffd' },
+] as const;
+const magicBytes = 6;
+
+/** An existing file is replaced only by a complete archive. @throws OperatingError `ARCHIVE_FAILED`; what `readClaim` throws */
+export async function exportClaim(
+  context: VolumeContext,
+  claim: ClaimName,
+  { archive, node }: ArchiveFile,
+): Promise<void> {
+  const target = resolve(archive);
+  if (!existsSync(`${dirname(target)}/`))
+    throw new OperatingError('ARCHIVE_FAILED', `there is no directory ${dirname(target)}: create it first`);
+  const user = (await listClaimPods(context, claim)).find(({ status }) => status?.phase === 'Running');
+  if (user) context.report(`Warning: pod ${user.metadata.name} uses the claim, so the archive may be inconsistent`);
+  const tar = withProgress(context, readClaim(context, claim, { node }));
+  if (archive === '-') return pipeline(tar, process.stdout, { end: false });
+  const compressor = compressors.find(({ suffix }) => suffix.test(archive));
+  const bytes = compressor ? filter([compressor.program, '-c'], tar) : tar;
+  // A link, a device or a pipe must not be replaced.
+  if (lstatSync(target, { throwIfNoEntry: false })?.isFile() === false)
+    return pipeline(bytes, createWriteStream(target, { mode: 0o600 }));
+  const draft = join(dirname(target), `.export-${randomBytes(6).toString('hex')}`);
+  const file = await open(draft, 'wx', 0o600);
+  try {
+    for await (const chunk of bytes) await file.writeFile(chunk);
+    await file.sync();
+    renameSync(draft, target);
+    await syncDirectory(dirname(target));
+  } finally {
+    await file.close();
+    rmSync(draft, { force: true });
+  }
+}
+
+/** @throws OperatingError `ARCHIVE_FAILED`; what `replaceClaim` throws */
+export function importClaim(
+  context: VolumeContext,
+  claim: ClaimName,
+  { archive, node, replace }: ArchiveFile & Pick<Replacement, 'replace'>,
+): Promise<Replaced> {
+  if (archive !== '-' && !existsSync(archive))
+    throw new OperatingError('ARCHIVE_FAILED', `there is no file ${resolve(archive)}`);
+  const read = (signal: AbortSignal): AsyncIterable<Uint8Array> =>
+    decompressed(addAbortSignal(signal, archive === '-' ? process.stdin : createReadStream(archive)));
+  return replaceClaim(context, claim, { archive: read, node, replace });
+}
+
+async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Uint8Array, void> {
+  const iterator = input[Symbol.asyncIterator]();
+  let head = Buffer.alloc(0);
+  while (head.length < magicBytes) {
+    const next = await iterator.next();
+    if (next.done === true) break;
+    head = Buffer.concat([head, next.value]);
+  }
+  const all = async function* (): AsyncGenerator<Buffer, void> {
+    yield head;
+    yield* { [Symbol.asyncIterator]: () => iterator };
+  };
+  const compressor = compressors.find(({ magic }) => head.toString('hex', 0, magicBytes).startsWith(magic));
+  yield* compressor ? filter([compressor.program, '-dc'], all()) : all();
+}
+
+/** Pipes bytes through a program. The output ends normally only if the input did, and the program succeeded. */
+async function* filter(
+  [program = '', ...args]: readonly string[],
+  input: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Buffer, void> {
+  const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'] });
+  await once(child, 'spawn').catch((cause: unknown) => {
+    throw new OperatingError('ARCHIVE_FAILED', `this archive needs the program ${program}: install it`, { cause });
+  });
+  const outcome = Promise.allSettled([pipeline(input, child.stdin), text(child.stderr), once(child, 'exit')]);
+  try {
+    yield* child.stdout as AsyncIterable<Buffer>;
+    const [fed, messages] = await outcome;
+    const isInputAtFault =
+      fed.status === 'rejected' && !['EPIPE', 'ERR_STREAM_PREMATURE_CLOSE'].includes(codeOf(fed.reason) ?? '');
+    if (isInputAtFault) throw fed.reason;
+    if (child.exitCode !== 0 || fed.status === 'rejected')
+      throw new OperatingError(
+        'ARCHIVE_FAILED',
+        `${program} failed: ${messages.status === 'fulfilled' ? messages.value.trim() : ''}`,
+      );
+  } finally {
+    child.kill();
+  }
+}

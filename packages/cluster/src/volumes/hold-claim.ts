@@ -1,0 +1,224 @@
+/**
+ * Holds a claim, so that no pod uses it while it is copied or replaced.
+ *
+ * The hold is an annotation of the PersistentVolume, which the scheduler and the kubelets respect. The pods that have the volume are
+ * deleted, and their replacements wait for the hold's end. Nothing else changes, so nothing has to be undone: if the holder dies, the
+ * provisioner removes the annotation. Safety does not depend on that timeout, because a holder's result counts only if its hold is still
+ * there afterwards.
+ */
+import { randomUUID } from 'node:crypto';
+import {
+  type PersistentVolume,
+  type Pod,
+  type VolumeHold,
+  holdAnnotation,
+  holdTimeoutMs,
+  nodeOfVolume,
+  pods,
+  readHold,
+  withAnnotations,
+} from '@flotilla/api';
+import { nameKey, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, messageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { changeVolume } from './change-volume.ts';
+import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
+import { getVolume, isDeclaredOff, isReady, nodesWithData, surveyNodes } from './claim-state.ts';
+import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { askKubelet } from './kubelet-calls.ts';
+
+const renewalMs = 5_000;
+const pollMs = 250;
+/** How long a pod may take to stop after its grace period, on a small machine under load. */
+const stopMarginMs = 120_000;
+const releaseTimeoutMs = 20_000;
+
+export interface Hold {
+  /** Its signal is also aborted when the hold is lost. */
+  readonly context: VolumeContext;
+  /** The volume as it was when the hold began. */
+  readonly volume: PersistentVolume;
+  /**
+   * Stops the pods that use the volume, with their grace period.
+   * @param node only that node's pods, for a volume that has a directory on every node
+   * @throws OperatingError `VOLUME_UNUSABLE`, before any pod is stopped if one would not come back
+   */
+  stopPods(node?: string): Promise<void>;
+  /** Checks that the hold has lasted until now. @throws OperatingError `VOLUME_HELD` */
+  confirm(): Promise<void>;
+  /** Ends the hold and changes the volume in one write. @throws OperatingError `VOLUME_HELD` if the hold was lost */
+  commit(changed: Change): Promise<void>;
+  /**
+   * Ends the hold, also after the user's interrupt. No commit can take effect afterwards.
+   * @returns the volume after that; undefined if the API server could not be told
+   */
+  release(): Promise<PersistentVolume | undefined>;
+}
+
+interface Change {
+  apply(volume: PersistentVolume): PersistentVolume;
+  isApplied(volume: PersistentVolume): boolean;
+}
+
+/**
+ * Runs `use` while no pod uses the claim. The pods start again afterwards, also after a failure or the death of this process.
+ * @param purpose completes "the claim is held for", as in "a backup"
+ * @throws OperatingError `VOLUME_UNUSABLE`; `VOLUME_HELD` if another command has the claim, or the hold was lost during `use`
+ */
+export async function holdClaim<T>(
+  context: VolumeContext,
+  claim: ClaimName,
+  purpose: string,
+  use: (held: VolumeContext) => Promise<T>,
+): Promise<T> {
+  const hold = await acquireHold(context, claim, purpose);
+  try {
+    await hold.stopPods();
+    const result = await use(hold.context);
+    await hold.confirm();
+    return result;
+  } finally {
+    await hold.release();
+  }
+}
+
+/** The caller must release the hold. @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD` */
+export async function acquireHold(context: VolumeContext, claim: ClaimName, purpose: string): Promise<Hold> {
+  const { clock, report } = context;
+  const { name } = (await getVolume(context, claim)).metadata;
+  const id = randomUUID();
+  const isOurs = (volume: PersistentVolume): boolean => readHold(volume)?.id === id;
+  const lost = new OperatingError(
+    'VOLUME_HELD',
+    `the hold on claim ${nameKey(claim)} has expired, so pods may have used it: try again`,
+  );
+  const [loss, end] = [new AbortController(), new AbortController()];
+  const held = { ...context, signal: AbortSignal.any([context.signal, loss.signal]) };
+  const withoutHold = (volume: PersistentVolume): PersistentVolume =>
+    withAnnotations(volume, { [holdAnnotation]: undefined });
+  const requireOurs = (volume: PersistentVolume): void => {
+    if (!isOurs(volume)) throw lost;
+  };
+
+  const keepRenewing = async (): Promise<void> => {
+    for (let renewals = 1; ; renewals++) {
+      await sleep(clock, renewalMs, end.signal);
+      if (end.signal.aborted) return;
+      await changeVolume({ ...context, signal: end.signal }, name, (current) => {
+        requireOurs(current);
+        return withHold(current, { id, purpose, renewals });
+      });
+    }
+  };
+
+  const volume = await takeHold(context, { claim, name, hold: { id, purpose, renewals: 0 } });
+  const renewing = keepRenewing().catch((error: unknown) => {
+    if (!end.signal.aborted) loss.abort(error);
+  });
+  const stopRenewing = (): Promise<void> => {
+    end.abort();
+    return renewing;
+  };
+  return {
+    context: held,
+    volume,
+    stopPods: (node) => stopPods(held, { claim, volume, node }),
+    confirm: async () => requireOurs(await changeVolume(held, name, () => undefined)),
+    async commit({ apply, isApplied }) {
+      await stopRenewing();
+      await changeVolume(held, name, (current) => {
+        if (isApplied(current)) return undefined;
+        requireOurs(current);
+        return withoutHold(apply(current));
+      });
+    },
+    async release() {
+      await stopRenewing();
+      const releasing = { ...context, signal: timeoutSignal(releaseTimeoutMs) };
+      try {
+        return await changeVolume(releasing, name, (current) => (isOurs(current) ? withoutHold(current) : undefined));
+      } catch (error) {
+        const when = `the cluster releases it after ${holdTimeoutMs / 1000} s`;
+        report(`Warning: claim ${nameKey(claim)} could not be released (${messageOf(error)}); ${when}`);
+        return undefined;
+      }
+    },
+  };
+}
+
+function withHold(volume: PersistentVolume, hold: VolumeHold): PersistentVolume {
+  return withAnnotations(volume, { [holdAnnotation]: JSON.stringify(hold) });
+}
+
+/** Waits for another hold to expire, but not for one whose holder renews it. */
+async function takeHold(
+  context: VolumeContext,
+  { claim, name, hold }: { readonly claim: ClaimName; readonly name: string; readonly hold: VolumeHold },
+): Promise<PersistentVolume> {
+  const { clock, signal, report } = context;
+  const deadlineMs = clock.monotonicMs() + 4 * holdTimeoutMs;
+  let first: VolumeHold | undefined;
+  for (;;) {
+    const volume = await changeVolume(context, name, (current) =>
+      readHold(current) ? undefined : withHold(current, hold),
+    );
+    const other = readHold(volume);
+    if (!other || other.id === hold.id) return volume;
+    const text = `claim ${nameKey(claim)} is held for ${other.purpose}`;
+    if (!first) report(`${text}; waiting up to ${holdTimeoutMs / 1000} s, in case that command has died`);
+    first ??= other;
+    if (other.id !== first.id || other.renewals !== first.renewals || clock.monotonicMs() > deadlineMs)
+      throw new OperatingError('VOLUME_HELD', `${text}: try again when that has ended`);
+    await sleep(clock, 4 * pollMs, signal);
+  }
+}
+
+interface Stopping {
+  readonly claim: ClaimName;
+  readonly volume: PersistentVolume;
+  readonly node: string | undefined;
+}
+
+/** Only a kubelet knows whether a pod has the volume: the pod may be about to start, or still run although it was deleted by force. */
+async function stopPods(context: VolumeContext, stopping: Stopping): Promise<void> {
+  const { api, clock, signal, report } = context;
+  const { claim } = stopping;
+  const nodes = await nodesToAsk(context, stopping);
+  const query = { namespace: claim.namespace, claim: claim.name };
+  const stopped = new Set<string | undefined>();
+  let deadlineMs = clock.monotonicMs() + stopMarginMs;
+  for (;;) {
+    const answers = await Promise.all(nodes.map((node) => askKubelet(context, { node, operation: 'users', query })));
+    const uids = answers.flatMap(({ podUids }) => podUids);
+    if (uids.length === 0) return;
+    const isNew = ({ metadata: { uid = '' } }: Pod): boolean => uids.includes(uid) && !stopped.has(uid);
+    const users = uids.every((uid) => stopped.has(uid)) ? [] : (await listClaimPods(context, claim)).filter(isNew);
+    const [refusal] = users.flatMap((pod) => whyNotReplaceable(pod, claim.name) ?? []);
+    if (refusal !== undefined) throw unusable(claim, refusal);
+    for (const { metadata, spec } of users) {
+      const graceSeconds = spec.terminationGracePeriodSeconds ?? 30;
+      report(`stopping pod ${metadata.name}, which may take ${graceSeconds} s`);
+      await unlessNotFound(
+        api.resource(pods).delete(metadata, { preconditions: { uid: metadata.uid ?? '' } }, { signal }),
+      );
+      stopped.add(metadata.uid);
+      deadlineMs = Math.max(deadlineMs, clock.monotonicMs() + graceSeconds * 1000 + stopMarginMs);
+    }
+    if (clock.monotonicMs() > deadlineMs)
+      throw unusable(claim, `is still used by the pods with the uids ${uids.join(', ')}`);
+    await sleep(clock, pollMs, signal);
+  }
+}
+
+/** The nodes on which a pod may have the volume, except those whose machine a person has declared off. */
+async function nodesToAsk(context: VolumeContext, { claim, volume, node }: Stopping): Promise<readonly string[]> {
+  const survey = await surveyNodes(context);
+  const isShared = nodeOfVolume(volume) === undefined;
+  const candidates = isShared
+    ? [...survey.running, ...(await listClaimPods(context, claim)).flatMap(({ spec }) => spec.nodeName || [])]
+    : nodesWithData(volume, survey.nodes.values()).filter((name) => name === (node ?? name));
+  const names = [...new Set(candidates)].filter((name) => !isDeclaredOff(survey.nodes.get(name)));
+  const silent = names.find((name) => !isReady(survey.nodes.get(name)));
+  if (silent === undefined) return names;
+  const remedy = `if the machine is gone for good, say so with \`flotilla node remove ${silent}\``;
+  throw unusable(claim, `may be in use on node ${silent}, which is not Ready: ${remedy}`);
+}

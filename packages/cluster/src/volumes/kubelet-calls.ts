@@ -1,0 +1,135 @@
+/** Calls a kubelet's volume operations through the API server. A call succeeds only if the kubelet has sent its result. */
+import { createHash } from 'node:crypto';
+import { type VolumeAnswers, decodeVolumeFrames, isForbidden, maxPieceBytes, postOver } from '@flotilla/api-client';
+import { OperatingError, messageOf } from '@flotilla/base';
+import type { QuietContext } from './context.ts';
+
+/** A directory among the volumes of a node. */
+export interface Copy {
+  readonly node: string;
+  readonly directory: string;
+}
+
+interface KubeletCall<Operation> {
+  readonly node: string;
+  readonly operation: Operation;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+  /** How long the kubelet may be silent. Default: 60 s. It sends a keepalive every 5 s. */
+  readonly silenceMs?: number;
+}
+
+/** Yields the data of the response, and returns its result. @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason */
+async function* stream<Operation extends keyof VolumeAnswers>(
+  { api, clock, signal }: QuietContext,
+  { node, operation, query = {}, body = new Uint8Array(), silenceMs = 60_000 }: KubeletCall<Operation>,
+): AsyncGenerator<Buffer, VolumeAnswers[Operation]> {
+  signal.throwIfAborted();
+  const path = `/api/v1/nodes/${encodeURIComponent(node)}/proxy/volumes/${operation}?${new URLSearchParams(query).toString()}`;
+  const call = new AbortController();
+  const abort = (): void => call.abort();
+  signal.addEventListener('abort', abort);
+  let silence = clock.after(silenceMs, abort);
+  try {
+    let result: VolumeAnswers[Operation] | undefined;
+    // The response is read to its end, so that its connection can be reused.
+    for await (const { type, content } of decodeVolumeFrames(postOver(api.transport, path, body, call))) {
+      // The time that our reader takes is not the kubelet's silence.
+      silence.cancel();
+      if (type === 'error') throw new Error(content.toString());
+      if (type === 'result') result = JSON.parse(content.toString()) as VolumeAnswers[Operation];
+      if (type === 'data') yield content;
+      silence = clock.after(silenceMs, abort);
+    }
+    if (!result) throw new Error('the response was cut off');
+    return result;
+  } catch (error) {
+    signal.throwIfAborted();
+    const why = call.signal.aborted ? `no answer for ${silenceMs / 1000} s` : messageOf(error);
+    const hint = isForbidden(error) ? "; use an administrator's kubeconfig" : '';
+    throw new OperatingError('VOLUME_TRANSFER_FAILED', `node ${node}: ${why}${hint}`, { cause: error });
+  } finally {
+    silence.cancel();
+    signal.removeEventListener('abort', abort);
+  }
+}
+
+/** @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason */
+export async function askKubelet<Operation extends Exclude<keyof VolumeAnswers, 'read'>>(
+  context: QuietContext,
+  call: KubeletCall<Operation>,
+): Promise<VolumeAnswers[Operation]> {
+  const frames = stream(context, call);
+  for (;;) {
+    const next = await frames.next();
+    if (next.done === true) return next.value;
+  }
+}
+
+/**
+ * Yields a directory as a tar archive, and ends normally only if all of it has arrived unchanged.
+ * @param changed called at the end with a description of the files that changed while they were read, if any did
+ * @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason
+ */
+export async function* download(
+  context: QuietContext,
+  { node, directory }: Copy,
+  changed: (changes: string) => void,
+): AsyncGenerator<Buffer, void> {
+  const hash = createHash('sha256');
+  let end = { sha256: '', changes: '' };
+  const chunks = async function* (): AsyncGenerator<Buffer, void> {
+    end = yield* stream(context, { node, operation: 'read', query: { directory } });
+  };
+  for await (const chunk of chunks()) {
+    hash.update(chunk);
+    yield chunk;
+  }
+  if (hash.digest('hex') !== end.sha256)
+    throw new OperatingError('VOLUME_TRANSFER_FAILED', `the archive from node ${node} did not arrive as it was sent`);
+  if (end.changes !== '') changed(end.changes);
+}
+
+export interface Upload extends Copy {
+  readonly archive: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  /** For an archive from `download`: the kubelet checks that the unpacked files give the same archive again. */
+  readonly verifies: boolean;
+}
+
+/**
+ * Unpacks a tar archive into a new directory, and resolves when that is on the disk.
+ * @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason; what the archive throws
+ */
+export async function upload(
+  context: QuietContext,
+  { node, directory, archive, verifies }: Upload,
+): Promise<VolumeAnswers['finish']> {
+  const hash = createHash('sha256');
+  let offset = 0;
+  for await (const body of inPieces(archive)) {
+    hash.update(body);
+    await askKubelet(context, { node, operation: 'write', query: { directory, offset: String(offset) }, body });
+    offset += body.length;
+  }
+  if (offset === 0) throw new OperatingError('VOLUME_TRANSFER_FAILED', 'the archive is empty');
+  const query = { directory, sha256: hash.digest('hex'), ...(verifies && { verify: 'true' }) };
+  return askKubelet(context, { node, operation: 'finish', query });
+}
+
+/** Each piece is valid until the next one is asked for. */
+async function* inPieces(chunks: Upload['archive']): AsyncGenerator<Buffer, void> {
+  const piece = Buffer.allocUnsafe(maxPieceBytes);
+  let size = 0;
+  for await (const chunk of chunks) {
+    for (let start = 0; start < chunk.length;) {
+      const part = chunk.subarray(start, start + piece.length - size);
+      piece.set(part, size);
+      size += part.length;
+      start += part.length;
+      if (size < piece.length) continue;
+      yield piece;
+      size = 0;
+    }
+  }
+  if (size > 0) yield piece.subarray(0, size);
+}

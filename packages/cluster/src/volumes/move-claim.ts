@@ -1,0 +1,106 @@
+/** `flotilla volume move`: copies a claim's data to another node while its pods are stopped. It can be repeated after any interruption. */
+import { type PersistentVolume, claimNamesOf, everyNode, nodeOfVolume } from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
+import { OperatingError, messageOf } from '@flotilla/base';
+import { listClaims } from './claim-list.ts';
+import { listClaimPods, whyNotReplaceable, whyNotSchedulable } from './claim-pods.ts';
+import { type Finding, findVolume, getVolume, isDeclaredOff, surveyNodes } from './claim-state.ts';
+import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { acquireHold } from './hold-claim.ts';
+import { download } from './kubelet-calls.ts';
+import { emptyArchive, requireTarget } from './replace-claim.ts';
+import { deleteReplacedCopy, replacedCopy, switchCopy } from './switch-copy.ts';
+
+interface Move {
+  readonly claim: ClaimName;
+  readonly to: string;
+}
+
+/**
+ * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD`, `VOLUME_TRANSFER_FAILED`, and the claim is where it was; `VOLUME_UNCERTAIN`;
+ * `VOLUME_COPY_LEFT` if it has moved, but its old copy could not be deleted
+ */
+export async function moveClaim(context: VolumeContext, claim: ClaimName, to: string): Promise<void> {
+  const move = { claim, to };
+  const volume = await getVolume(context, claim);
+  if (nodeOfVolume(volume) !== to) {
+    // A refusal must not stop any pod.
+    await findSource(context, move, volume);
+    await checkPods(context, move);
+    await copyAndSwitch(context, move);
+  }
+  await deleteSource(context, move);
+}
+
+async function findSource(context: VolumeContext, { claim, to }: Move, volume: PersistentVolume): Promise<Finding> {
+  const home = nodeOfVolume(volume);
+  if (home === undefined) throw unusable(claim, 'needs no move: the nodes of a local cluster share their volumes');
+  if (home === everyNode)
+    throw unusable(claim, 'has different files on each node: use `volume export` and `import` with --node');
+  const survey = await surveyNodes(context);
+  requireTarget(claim, to, survey);
+  const source = await findVolume(survey, volume, home);
+  if (source.problem !== undefined) throw unusable(claim, source.problem);
+  return source;
+}
+
+/** Refuses a move after which the claim's pods would not run again. */
+async function checkPods(context: VolumeContext, { claim, to }: Move): Promise<void> {
+  const [claimPods, survey] = await Promise.all([listClaimPods(context, claim), surveyNodes(context)]);
+  const target = requireTarget(claim, to, survey);
+  for (const pod of claimPods) {
+    const refusal = pod.spec.nodeName ? whyNotReplaceable(pod, claim.name) : undefined;
+    if (refusal !== undefined) throw unusable(claim, refusal);
+    const obstacle = whyNotSchedulable(pod, target);
+    if (obstacle !== undefined) throw unusable(claim, `can't be moved, because ${obstacle}`);
+  }
+  const companions = new Set(claimPods.flatMap(claimNamesOf).filter((name) => name !== claim.name));
+  if (companions.size === 0) return;
+  for (const { name, node = to, isPerNode } of await listClaims(context, { namespace: claim.namespace })) {
+    if (companions.has(name) && !isPerNode && node !== to)
+      context.report(
+        `Warning: the pods also use claim ${name} on node ${node}. They stay stopped until you have moved that too`,
+      );
+  }
+}
+
+async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> {
+  const { claim, to } = move;
+  const hold = await acquireHold(context, claim, `a move to node ${to}`);
+  try {
+    // The command that we have waited for may have done the same.
+    if (nodeOfVolume(hold.volume) === to) return;
+    const source = await findSource(hold.context, move, hold.volume);
+    await hold.stopPods();
+    context.report(`copying claim ${nameKey(claim)} from node ${source.node} to node ${to}`);
+    const refuseChanges = (changes: string): never => {
+      throw unusable(
+        claim,
+        `was written to on node ${source.node} during the move, although its pods are stopped:\n${changes}`,
+      );
+    };
+    const hasData = source.state === 'present';
+    const archive = hasData ? download(hold.context, source, refuseChanges) : emptyArchive();
+    await switchCopy(hold, { claim, node: to, archive, verifies: hasData, replaced: source, needsFiles: false });
+    context.report(`the copy is verified, and the claim's pods now start on node ${to}`);
+  } finally {
+    await hold.release();
+  }
+}
+
+/** The old copy goes only while the new one is known to exist. */
+async function deleteSource(context: VolumeContext, { claim, to }: Move): Promise<void> {
+  const volume = await getVolume(context, claim);
+  const survey = await surveyNodes(context);
+  const { problem, state } = await findVolume(survey, volume, nodeOfVolume(volume));
+  if (problem !== undefined) throw unusable(claim, problem);
+  const old = replacedCopy(volume);
+  if (!old || state !== 'present' || isDeclaredOff(survey.nodes.get(old.node))) return;
+  try {
+    await deleteReplacedCopy(context, volume.metadata.name, old);
+    context.report(`deleted the old copy on node ${old.node}`);
+  } catch (error) {
+    const text = `claim ${nameKey(claim)} has moved to node ${to}, but its old copy was not deleted (${messageOf(error)})`;
+    throw new OperatingError('VOLUME_COPY_LEFT', `${text}: repeat this command to delete it`, { cause: error });
+  }
+}

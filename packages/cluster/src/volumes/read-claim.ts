@@ -1,0 +1,29 @@
+/** Reads a claim's files as a tar stream. Export and backup are built on it. */
+import { everyNode, nodeOfVolume } from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
+import { findVolume, getVolume, sourceNode, surveyNodes } from './claim-state.ts';
+import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { download } from './kubelet-calls.ts';
+
+/**
+ * Yields an uncompressed tar archive with the owners that pods see. Equal files give equal bytes. The iteration ends normally only after
+ * the kubelet has confirmed the archive's end and its checksum. Files that changed while they were read are reported as a warning.
+ * @param node needed for a claim that has a directory on every node
+ * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_TRANSFER_FAILED`
+ */
+export async function* readClaim(
+  context: VolumeContext,
+  claim: ClaimName,
+  { node }: { readonly node?: string | undefined } = {},
+): AsyncGenerator<Buffer, void> {
+  const volume = await getVolume(context, claim);
+  const home = nodeOfVolume(volume) ?? everyNode;
+  if (node !== undefined && home !== everyNode && home !== node)
+    throw unusable(claim, `is on node ${home}, not on ${node}`);
+  const found = await findVolume(await surveyNodes(context), volume, sourceNode(claim, volume, node));
+  if (found.state !== 'present')
+    throw unusable(claim, found.problem ?? `has no files yet: no pod has used it on node ${found.node}`);
+  yield* download(context, found, (changes) =>
+    context.report(`Warning: files of claim ${nameKey(claim)} changed while they were read:\n${changes}`),
+  );
+}

@@ -1,0 +1,214 @@
+/** Replaces a claim's data by an archive, or by nothing. It also gives a claim whose node is gone a new one. */
+import {
+  type Node,
+  type PersistentVolume,
+  claimNamesOf,
+  directoriesAnnotation,
+  everyNode,
+  localProvisioner,
+  nodeOfVolume,
+  persistentVolumeClaims,
+  recordedDirectories,
+  selectedNodeAnnotation,
+  storageClassOf,
+  storageClasses,
+  withAnnotations,
+} from '@flotilla/api';
+import { nameKey, unlessNotFound } from '@flotilla/api-client';
+import { messageOf, sleep } from '@flotilla/base';
+import { changeVolume } from './change-volume.ts';
+import { listClaims } from './claim-list.ts';
+import { listClaimPods, whyNotSchedulable } from './claim-pods.ts';
+import {
+  type Finding,
+  type Survey,
+  findVolume,
+  getClaim,
+  getVolume,
+  isReady,
+  keepsVolumes,
+  sourceNode,
+  surveyNodes,
+} from './claim-state.ts';
+import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { acquireHold } from './hold-claim.ts';
+import { askKubelet } from './kubelet-calls.ts';
+import { deleteReplacedCopy, switchCopy } from './switch-copy.ts';
+
+export interface Replacement {
+  /**
+   * Opens an uncompressed tar archive. It is called once, after all checks have passed and the claim is held. If the iteration throws,
+   * nothing is replaced.
+   */
+  readonly archive: (signal: AbortSignal) => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  /** Default: the claim's node. For a claim that is stranded or unbound, a Ready node on which its pods can run. */
+  readonly node?: string | undefined;
+  /** Allows discarding the files that the claim has. */
+  readonly replace: boolean;
+}
+
+export interface Replaced {
+  /** Undefined if all nodes share the directory. */
+  readonly node: string | undefined;
+}
+
+const provisionTimeoutMs = 60_000;
+const pollMs = 200;
+
+/** Two blocks of zeros are a tar archive without files. */
+export const emptyArchive = (): readonly Uint8Array[] => [new Uint8Array(1024)];
+
+/**
+ * Stops the claim's pods, gives the claim the files of an archive, and lets the pods start again. The copy of a claim that is missing or
+ * stranded is never deleted, and never mounted again.
+ * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD`, `VOLUME_TRANSFER_FAILED`, and the claim is unchanged; `VOLUME_UNCERTAIN`
+ */
+export async function replaceClaim(
+  context: VolumeContext,
+  claim: ClaimName,
+  replacement: Replacement,
+): Promise<Replaced> {
+  await provision(context, claim, replacement.node);
+  // A refusal must not stop any pod.
+  await planReplacement(context, { claim, volume: await getVolume(context, claim), replacement });
+  const hold = await acquireHold(context, claim, 'the replacement of its data');
+  const { volume } = hold;
+  const home = nodeOfVolume(volume);
+  let plan: Plan;
+  try {
+    await hold.stopPods(home === everyNode ? replacement.node : undefined);
+    // The pods may have written files in the meantime.
+    plan = await planReplacement(hold.context, { claim, volume, replacement });
+    await switchCopy(hold, { ...plan, claim, archive: replacement.archive(hold.context.signal), verifies: false });
+  } finally {
+    await hold.release();
+  }
+  if (plan.replaced) {
+    await deleteReplacedCopy(context, volume.metadata.name, plan.replaced).catch((error: unknown) =>
+      context.report(
+        `Warning: the previous files were not deleted (${messageOf(error)}); \`flotilla volume list\` shows where they are`,
+      ),
+    );
+  }
+  return { node: home === undefined ? undefined : plan.node };
+}
+
+/**
+ * Lets a claim whose data is missing or stranded start empty. It deletes nothing.
+ * @throws OperatingError `VOLUME_UNUSABLE` for any other claim; what `replaceClaim` throws
+ */
+export async function resetClaim(
+  context: VolumeContext,
+  claim: ClaimName,
+  { node }: Pick<Replacement, 'node'>,
+): Promise<Replaced> {
+  const volume = await getVolume(context, claim);
+  const found = await findVolume(await surveyNodes(context), volume, sourceNode(claim, volume, node));
+  if (found.state !== 'missing' && found.state !== 'stranded')
+    throw unusable(claim, found.problem ?? 'has not lost its data, so there is nothing to reset');
+  if (found.state === 'missing' || nodeOfVolume(volume) !== everyNode)
+    return replaceClaim(context, claim, { archive: emptyArchive, node, replace: false });
+  // The other nodes have directories of their own. This node's is only forgotten.
+  await changeVolume(context, volume.metadata.name, (current) => {
+    const kept = [...(recordedDirectories(current) ?? [])].filter(([name]) => name !== node);
+    return withAnnotations(current, { [directoriesAnnotation]: JSON.stringify(Object.fromEntries(kept)) });
+  });
+  return { node };
+}
+
+interface Plan {
+  readonly node: string;
+  readonly replaced: Finding | undefined;
+  readonly needsFiles: boolean;
+}
+
+interface Planning {
+  readonly claim: ClaimName;
+  readonly volume: PersistentVolume;
+  readonly replacement: Replacement;
+}
+
+async function planReplacement(context: VolumeContext, { claim, volume, replacement }: Planning): Promise<Plan> {
+  const home = nodeOfVolume(volume);
+  if (home === everyNode && !recordedDirectories(volume))
+    throw unusable(claim, 'has no record of its directories yet: upgrade the servers, and try again');
+  const survey = await surveyNodes(context);
+  const found = await findVolume(survey, volume, sourceNode(claim, volume, replacement.node));
+  const { state, directory } = found;
+  if (state === 'unreachable') throw unusable(claim, found.problem ?? '');
+  const { hasFiles } =
+    state === 'present'
+      ? await askKubelet(context, { node: found.node, operation: 'measure', query: { directory } })
+      : { hasFiles: false };
+  if (hasFiles && !replacement.replace) throw unusable(claim, 'has files: --replace discards them');
+  const plan = { replaced: state === 'present' ? found : undefined, needsFiles: hasFiles };
+  if (home === undefined) {
+    if (replacement.node !== undefined && !survey.nodes.has(replacement.node))
+      throw unusable(claim, `can't go to node ${replacement.node}, which does not exist`);
+    return { ...plan, node: found.node };
+  }
+  const node = replacement.node ?? (state === 'stranded' ? await chooseNode(context, claim, survey) : found.node);
+  requireTarget(claim, node, survey);
+  return { ...plan, node };
+}
+
+/** @throws OperatingError `VOLUME_UNUSABLE` unless the node can take a volume */
+export function requireTarget(claim: ClaimName, name: string, survey: Survey): Node {
+  const node = survey.nodes.get(name);
+  if (node && isReady(node) && keepsVolumes(node)) return node;
+  const why = !node ? 'does not exist' : isReady(node) ? 'keeps no volumes' : 'is not Ready';
+  throw unusable(claim, `can't go to node ${name}, which ${why}`);
+}
+
+/** Prefers a node that suits the claim's pods, then one with their other claims, then the one with the fewest claims. */
+async function chooseNode(context: VolumeContext, claim: ClaimName, survey: Survey): Promise<string> {
+  const running = survey.running.flatMap((name) => survey.nodes.get(name) ?? []);
+  const candidates = running.some(keepsVolumes) ? running.filter(keepsVolumes) : running;
+  const [claimPods, claims] = await Promise.all([listClaimPods(context, claim), listClaims(context)]);
+  const companions = new Set(claimPods.flatMap(claimNamesOf));
+  const ranked = candidates.map((node) => {
+    const here = claims.filter((one) => one.node === node.metadata.name && !one.isPerNode);
+    return {
+      name: node.metadata.name,
+      obstacles: claimPods.flatMap((pod) => whyNotSchedulable(pod, node) ?? []),
+      isCordoned: node.spec?.unschedulable === true,
+      hasCompanion: here.some(({ namespace, name }) => namespace === claim.namespace && companions.has(name)),
+      claimCount: here.length,
+    };
+  });
+  const [best] = ranked.sort(
+    (a, b) =>
+      a.obstacles.length - b.obstacles.length ||
+      Number(b.hasCompanion) - Number(a.hasCompanion) ||
+      Number(a.isCordoned) - Number(b.isCordoned) ||
+      a.claimCount - b.claimCount,
+  );
+  if (!best) throw unusable(claim, 'needs a node, and none is Ready');
+  const [obstacle] = best.obstacles;
+  if (obstacle !== undefined)
+    throw unusable(claim, `has no node that suits its pods (${obstacle}); --node chooses one anyway`);
+  return best.name;
+}
+
+/** Selects a node for a claim that waits for its first pod, as the scheduler would. */
+async function provision(context: VolumeContext, claim: ClaimName, asked: string | undefined): Promise<void> {
+  const { api, clock, signal, report } = context;
+  const found = await getClaim(context, claim);
+  if (found.spec.volumeName) return;
+  const name = storageClassOf(found);
+  const storageClass =
+    name === '' ? undefined : await unlessNotFound(api.resource(storageClasses).get({ name }, { signal }));
+  if (storageClass?.provisioner !== localProvisioner)
+    throw unusable(claim, 'has no volume, and no StorageClass of the built-in provisioner');
+  const survey = await surveyNodes(context);
+  const node = asked ?? (await chooseNode(context, claim, survey));
+  if (!survey.running.includes(node)) throw unusable(claim, `can't go to node ${node}, which is not a Ready node`);
+  const body = { metadata: { annotations: { [selectedNodeAnnotation]: node } } };
+  await api.resource(persistentVolumeClaims).patch(claim, { type: 'application/merge-patch+json', body }, { signal });
+  report(`provisioning a volume for claim ${nameKey(claim)}`);
+  const deadlineMs = clock.monotonicMs() + provisionTimeoutMs;
+  while (!(await getClaim(context, claim)).spec.volumeName) {
+    if (clock.monotonicMs() > deadlineMs) throw unusable(claim, 'has got no volume: its events say why');
+    await sleep(clock, pollMs, signal);
+  }
+}

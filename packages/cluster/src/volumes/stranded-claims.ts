@@ -1,0 +1,33 @@
+/** Asks before a node with volumes is removed. */
+import { directoryOnNode, everyNode, nodeOfVolume, persistentVolumes } from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
+import type { QuietContext } from './context.ts';
+
+/** Asks the user. @param warning sentences that say what would happen @throws OperatingError `NOT_CONFIRMED` */
+export type Confirm = (warning: string) => Promise<void>;
+
+/** The bound claims that have data on the node, as `namespace/name`. A node's own credential is enough. */
+export async function claimsOnNode(
+  { api, signal }: Omit<QuietContext, 'clock'>,
+  node: string,
+): Promise<readonly string[]> {
+  const { items } = await api.resource(persistentVolumes).list({ signal });
+  return items
+    .filter((volume) => volume.status?.phase === 'Bound' && directoryOnNode(volume, node)?.wasCreated === true)
+    .filter((volume) => [node, everyNode].includes(nodeOfVolume(volume) ?? ''))
+    .map(({ spec: { claimRef } }) => nameKey({ namespace: claimRef?.namespace, name: claimRef?.name ?? '' }))
+    .sort();
+}
+
+/** Asks only if there are claims. */
+export async function confirmStranding(confirm: Confirm, node: string, claims: readonly string[]): Promise<void> {
+  if (claims.length === 0) return;
+  await confirm(
+    [
+      `These claims have their data on node ${node}, and their pods can't run without it:`,
+      ...claims.map((claim) => `  ${claim}`),
+      'The files stay on its disk. While the node is Ready, `flotilla volume move CLAIM --to NODE` moves a claim.',
+      'After its removal, `flotilla volume restore CLAIM` restores one from a backup.',
+    ].join('\n'),
+  );
+}

@@ -1,0 +1,136 @@
+/**
+ * Gives a held volume new data. Import, restore, reset and move all end here.
+ *
+ * The data goes into a new directory with a name that is never used again. One write of the PersistentVolume then switches to it, and
+ * ends the hold. Before that write pods get the old directory, and after it the new one, so an interruption leaves one complete copy in
+ * use. The old directory is deleted last. If it can't be, it stays where it is, and nothing names it any more.
+ */
+import { randomBytes } from 'node:crypto';
+import {
+  type PersistentVolume,
+  directoriesAnnotation,
+  directoryOnNode,
+  everyNode,
+  isReclaimable,
+  movedFromAnnotation,
+  nodeOfVolume,
+  placeOnNode,
+  recordedDirectories,
+  volumeDirectoryName,
+  withAnnotations,
+} from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
+import { OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
+import { changeVolume } from './change-volume.ts';
+import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import type { Hold } from './hold-claim.ts';
+import { type Copy, type Upload, askKubelet, upload } from './kubelet-calls.ts';
+
+/** `NODE/DIRECTORY`: the copy that the last switch has replaced, until it is deleted. */
+const replacedAnnotation = 'flotilla.dev/volume-replaced-copy';
+const cleanupTimeoutMs = 20_000;
+const progressMs = 5_000;
+
+export interface Switch extends Pick<Upload, 'archive' | 'verifies'> {
+  readonly claim: ClaimName;
+  /** The node that gets the data. */
+  readonly node: string;
+  /** The copy to delete afterwards. Undefined if it is missing or stranded: it is then kept, in case it returns. */
+  readonly replaced: Copy | undefined;
+  /** Refuses an archive without files. */
+  readonly needsFiles: boolean;
+}
+
+/** The volume with its data in `copy`. */
+export function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undefined): PersistentVolume {
+  const { metadata, spec } = volume;
+  const home = nodeOfVolume(volume);
+  const record = (kept: Iterable<readonly [string, string]>) => ({
+    [directoriesAnnotation]: JSON.stringify(Object.fromEntries([...kept, [copy.node, copy.directory]])),
+  });
+  const inNewDirectory = <Source extends { readonly path: string }>(source: Source | undefined): Source | undefined =>
+    source && { ...source, path: source.path.slice(0, -(volumeDirectoryName(volume) ?? '').length) + copy.directory };
+  const note = { [replacedAnnotation]: replaced && `${replaced.node}/${replaced.directory}` };
+  if (home === undefined)
+    return withAnnotations({ ...volume, spec: { ...spec, hostPath: inNewDirectory(spec.hostPath) } }, note);
+  if (home === everyNode) return withAnnotations(volume, { ...note, ...record(recordedDirectories(volume) ?? []) });
+  const { labels, nodeAffinity } = placeOnNode(copy.node);
+  const moved = {
+    ...volume,
+    metadata: { ...metadata, labels: { ...metadata.labels, ...labels } },
+    spec: { ...spec, local: inNewDirectory(spec.local), nodeAffinity },
+  };
+  return withAnnotations(moved, { ...note, ...record([]), ...(home !== copy.node && { [movedFromAnnotation]: home }) });
+}
+
+/** @throws what `upload` and `Hold.commit` throw; the volume is then unchanged. OperatingError `VOLUME_UNCERTAIN` if that is not known. */
+export async function switchCopy(
+  hold: Hold,
+  { claim, node, archive, verifies, replaced, needsFiles }: Switch,
+): Promise<void> {
+  const { context, volume } = hold;
+  // A file name has at most 255 bytes.
+  const directory = `${volume.metadata.name}_${randomBytes(6).toString('hex')}_${claim.namespace}_${claim.name}`.slice(
+    0,
+    255,
+  );
+  const copy = { node, directory };
+  const isApplied = (current: PersistentVolume): boolean => directoryOnNode(current, node)?.name === directory;
+  const apply = (current: PersistentVolume): PersistentVolume => {
+    if (isReclaimable(current)) throw unusable(claim, 'has been deleted');
+    return switchedTo(current, copy, replaced);
+  };
+  let mayBeApplied = false;
+  try {
+    const { hasFiles } = await upload(context, { ...copy, archive: withProgress(context, archive), verifies });
+    if (needsFiles && !hasFiles) throw unusable(claim, 'has files, and the archive has none');
+    mayBeApplied = true;
+    await hold.commit({ apply, isApplied });
+  } catch (error) {
+    const after = await hold.release();
+    if (after && isApplied(after)) return;
+    if (!after && mayBeApplied) {
+      const text = `it is not known whether claim ${nameKey(claim)} has switched to its new copy, so both are kept: see \`flotilla volume list\``;
+      throw new OperatingError('VOLUME_UNCERTAIN', `${text} (${messageOf(error)})`, { cause: error });
+    }
+    const cleanup = { ...context, signal: timeoutSignal(cleanupTimeoutMs) };
+    await askKubelet(cleanup, { node, operation: 'remove', query: { directory } }).catch((failure: unknown) =>
+      context.report(`Warning: the new copy, which is not in use, could not be deleted (${messageOf(failure)})`),
+    );
+    throw error;
+  }
+}
+
+/** The copy that the last switch has replaced, unless it has been deleted. */
+export function replacedCopy({ metadata }: PersistentVolume): Copy | undefined {
+  const [node, directory] = metadata.annotations?.[replacedAnnotation]?.split('/') ?? [];
+  return node !== undefined && directory?.startsWith(`${metadata.name}_`) === true ? { node, directory } : undefined;
+}
+
+/** Deletes a copy that a switch has replaced. @throws OperatingError `VOLUME_TRANSFER_FAILED` */
+export async function deleteReplacedCopy(
+  context: VolumeContext,
+  volumeName: string,
+  { node, directory }: Copy,
+): Promise<void> {
+  await askKubelet(context, { node, operation: 'remove', query: { directory } });
+  await changeVolume(context, volumeName, (current) =>
+    replacedCopy(current)?.directory === directory
+      ? withAnnotations(current, { [replacedAnnotation]: undefined })
+      : undefined,
+  );
+}
+
+export async function* withProgress(
+  { clock, report }: VolumeContext,
+  chunks: Upload['archive'],
+): AsyncGenerator<Uint8Array, void> {
+  let [bytes, reportedMs] = [0, clock.monotonicMs()];
+  for await (const chunk of chunks) {
+    yield chunk;
+    bytes += chunk.length;
+    if (clock.monotonicMs() - reportedMs < progressMs) continue;
+    reportedMs = clock.monotonicMs();
+    report(`copied ${Math.round(bytes / 1e6)} MB`);
+  }
+}

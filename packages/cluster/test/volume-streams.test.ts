@@ -1,0 +1,44 @@
+/** An archive from a kubelet counts only if its end is confirmed. A proxy may end a response cleanly although its source broke off. */
+import { createHash } from 'node:crypto';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { type VolumeFrame, createMemoryServer, encodeVolumeFrame } from '@flotilla/api-client';
+import { systemClock, systemRandomness } from '@flotilla/base';
+import t from 'tap';
+import { download } from '../dist/volumes/kubelet-calls.js';
+
+const frame = (type: VolumeFrame['type'], content: string): Buffer =>
+  encodeVolumeFrame({ type, content: Buffer.from(content) });
+const end = frame(
+  'result',
+  JSON.stringify({ sha256: createHash('sha256').update('onetwo').digest('hex'), changes: '' }),
+);
+const whole = Buffer.concat([frame('data', 'one'), frame('keepalive', ''), frame('data', 'two'), end]);
+
+function receive(response: Buffer): Promise<string> {
+  const client = createMemoryServer({ clock: systemClock, randomness: systemRandomness }).client();
+  const post = () => Readable.from([...response].map((byte) => Buffer.of(byte)));
+  const api = { ...client, transport: { ...client.transport, post } };
+  const context = { api, clock: systemClock, signal: new AbortController().signal };
+  return text(download(context, { node: 'a', directory: 'pv_data' }, () => undefined));
+}
+
+void t.test('a whole response gives the archive', async (t) => {
+  t.equal(await receive(whole), 'onetwo');
+});
+
+void t.test('a response that is cut off at any byte is an error', async (t) => {
+  const cuts = await Promise.allSettled([...whole.keys()].map((length) => receive(whole.subarray(0, length))));
+  t.same(
+    new Set(cuts.map((cut) => cut.status === 'rejected' && String(cut.reason))),
+    new Set(['OperatingError: node a: the response was cut off']),
+  );
+});
+
+void t.test("a lost frame, and the kubelet's own failure, are errors", async (t) => {
+  await t.rejects(receive(Buffer.concat([frame('data', 'one'), end])), /did not arrive as it was sent/);
+  await t.rejects(
+    receive(Buffer.concat([frame('data', 'one'), frame('error', 'Input/output error')])),
+    /Input\/output error/,
+  );
+});

@@ -1,0 +1,83 @@
+import {
+  type PersistentVolume,
+  createdVolumesAnnotation,
+  directoriesAnnotation,
+  everyNode,
+  holdAnnotation,
+  holdTimeoutMs,
+  localProvisioner,
+  nodes,
+  persistentVolumes,
+  placeOnNode,
+  provisionedByAnnotation,
+  removedVolumesAnnotation,
+} from '@flotilla/api';
+import t, { type Test } from 'tap';
+import { startCluster } from '../support/cluster.ts';
+
+const annotating = (annotations: object) =>
+  ({ type: 'application/merge-patch+json', body: { metadata: { annotations } } }) as const;
+
+/** The nodes `n1` and `n2`, and the volume `pv` with the directory `pv_data`. */
+async function environment(t: Test, home: string, annotations: Readonly<Record<string, string>>) {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.close());
+  const { client, run } = cluster;
+  for (const name of ['n1', 'n2'])
+    await client.resource(nodes).patch({ name }, annotating({ [removedVolumesAnnotation]: '' }));
+  const { labels, nodeAffinity } = placeOnNode(home);
+  const volumes = client.resource(persistentVolumes);
+  await volumes.create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'pv', labels, annotations: { [provisionedByAnnotation]: localProvisioner, ...annotations } },
+    spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, local: { path: '/v/pv_data' }, nodeAffinity },
+  });
+  await cluster.startControllers({ localVolumes: 'nodes', controllers: ['local-volume-provisioner'] });
+  await run(1_000);
+  return {
+    run,
+    volumes,
+    annotation: async (key: string) => (await volumes.get({ name: 'pv' })).metadata.annotations?.[key],
+    async reportCreated(name: string) {
+      await client.resource(nodes).patch({ name }, annotating({ [createdVolumesAnnotation]: 'pv_data' }));
+      await run(1_000);
+    },
+  };
+}
+
+void t.test("a directory is recorded on the word of the volume's own node", async (t) => {
+  const { annotation, reportCreated } = await environment(t, 'n1', { [directoriesAnnotation]: '{}' });
+  await reportCreated('n2');
+  t.equal(await annotation(directoriesAnnotation), '{}');
+  await reportCreated('n1');
+  t.equal(await annotation(directoriesAnnotation), '{"n1":"pv_data"}');
+});
+
+void t.test('a per-node volume of an earlier version counts as created on all present nodes', async (t) => {
+  const { annotation } = await environment(t, everyNode, {});
+  t.same(JSON.parse((await annotation(directoriesAnnotation)) ?? ''), { n1: 'pv_data', n2: 'pv_data' });
+});
+
+void t.test('a hold lasts while it is renewed, and no longer', async (t) => {
+  const { annotation, run, volumes } = await environment(t, 'n1', { [holdAnnotation]: 'first' });
+  await run(holdTimeoutMs - 5_000, 1_000);
+  await volumes.patch({ name: 'pv' }, annotating({ [holdAnnotation]: 'renewed' }));
+  await run(holdTimeoutMs - 5_000, 1_000);
+  t.equal(await annotation(holdAnnotation), 'renewed');
+  await run(10_000, 1_000);
+  t.equal(await annotation(holdAnnotation), undefined);
+});
+
+void t.test("a volume's node changes only together with its directory, and only to another of its own", async (t) => {
+  const { volumes } = await environment(t, 'n1', {});
+  const move = async (path: string): Promise<PersistentVolume> => {
+    const volume = await volumes.get({ name: 'pv' });
+    return volumes.update({
+      ...volume,
+      spec: { ...volume.spec, local: { path }, nodeAffinity: placeOnNode('n2').nodeAffinity },
+    });
+  };
+  for (const path of ['/v/pv_data', '/v/other_data', '/etc/pv_next']) await t.rejects(move(path), /immutable/, path);
+  await t.resolves(move('/v/pv_next'));
+});

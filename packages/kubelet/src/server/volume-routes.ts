@@ -1,0 +1,104 @@
+/**
+ * `POST /volumes/OPERATION`: the files of the node's volumes. `VolumeAnswers` describes the operations.
+ *
+ * Reading is a POST too. The API server authorizes a proxied request by its method, and monitoring roles have `get nodes/proxy`.
+ * A POST needs `create nodes/proxy`, which nodes and monitoring roles lack, and which already allows running programs in the node's pods.
+ */
+import { once } from 'node:events';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { type VolumeAnswers, type VolumeFrame, encodeVolumeFrame, maxPieceBytes } from '@flotilla/api-client';
+import { type Clock, type Timer, messageOf } from '@flotilla/base';
+import { HttpProblem } from './http-problem.ts';
+import type { VolumeService } from '../volume/local-volumes.ts';
+import type { VolumeFiles } from '../volume/volume-files.ts';
+
+interface VolumeCall extends Pick<VolumeService, 'usersOf'> {
+  readonly files: VolumeFiles;
+  readonly directory: string;
+  readonly query: URLSearchParams;
+  readonly body: Buffer;
+  /** Aborted when the client has left. */
+  readonly signal: AbortSignal;
+  send(bytes: Buffer): Promise<void>;
+}
+
+const operations: { readonly [Name in keyof VolumeAnswers]: (call: VolumeCall) => Promise<VolumeAnswers[Name]> } = {
+  list: ({ files }) => Promise.resolve(files.list()),
+  measure: ({ files, directory, signal }) => files.measure(directory, signal),
+  users: async ({ usersOf, query }) => ({
+    podUids: await usersOf({ namespace: query.get('namespace') ?? '', name: query.get('claim') ?? '' }),
+  }),
+  read: ({ files, directory, send, signal }) => files.read(directory, send, signal),
+  async write({ files, directory, query, body }) {
+    await files.write(directory, { offset: Number(query.get('offset')), bytes: body });
+    return {};
+  },
+  finish: ({ files, directory, query, signal }) =>
+    files.finish(directory, { sha256: query.get('sha256') ?? '', verifies: query.has('verify') }, signal),
+  async remove({ files, directory }) {
+    await files.remove(directory);
+    return {};
+  },
+};
+
+const isOperation = (name: string): name is keyof VolumeAnswers => Object.hasOwn(operations, name);
+
+/** Lets the client tell a slow disk from a lost connection. */
+const keepaliveMs = 5_000;
+
+/** @throws HttpProblem before the response has begun. Later failures are sent as an error frame. */
+export async function serveVolumes(
+  { volumes: { files, usersOf }, clock }: { readonly volumes: VolumeService; readonly clock: Clock },
+  {
+    url,
+    request,
+    response,
+  }: { readonly url: URL; readonly request: IncomingMessage; readonly response: ServerResponse },
+): Promise<void> {
+  const name = url.pathname.slice('/volumes/'.length);
+  if (request.method !== 'POST') throw new HttpProblem(405, 'volumes are served only to POST');
+  if (!isOperation(name)) throw new HttpProblem(404, '404 page not found');
+  if (!files) throw new HttpProblem(404, 'this kubelet keeps no volumes');
+  const left = new AbortController();
+  const { signal } = left;
+  response.once('close', () => left.abort());
+  const body = await readPiece(request);
+
+  response.writeHead(200, { 'Content-Type': 'application/octet-stream' });
+  const write = (type: VolumeFrame['type'], content: Buffer): boolean =>
+    response.write(encodeVolumeFrame({ type, content }));
+  const send = async (bytes: Buffer): Promise<void> => {
+    if (!write('data', bytes)) await once(response, 'drain', { signal });
+  };
+  let keepalive: Timer;
+  const keepAlive = (): void => {
+    keepalive = clock.after(keepaliveMs, () => {
+      if (!response.writableNeedDrain) write('keepalive', Buffer.alloc(0));
+      keepAlive();
+    });
+  };
+  const stopKeepalive = (): void => keepalive.cancel();
+  keepAlive();
+  try {
+    const { searchParams: query } = url;
+    const directory = query.get('directory') ?? '';
+    const result = await operations[name]({ files, usersOf, directory, query, body, send, signal });
+    write('result', Buffer.from(JSON.stringify(result)));
+  } catch (error) {
+    write('error', Buffer.from(messageOf(error)));
+  } finally {
+    stopKeepalive();
+    response.end();
+  }
+}
+
+async function readPiece(request: IncomingMessage): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    size += chunk.length;
+    if (size > maxPieceBytes) throw new HttpProblem(413, `a piece has at most ${maxPieceBytes} bytes`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}

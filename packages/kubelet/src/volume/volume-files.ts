@@ -1,0 +1,187 @@
+/**
+ * Reads, writes and removes the directories of the built-in provisioner, for the kubelet's server.
+ *
+ * A directory has its name only while it is complete. An archive is unpacked under a scratch name, and renamed after it is on the
+ * disk; a directory is renamed before it is removed. An existing directory is never written to.
+ */
+import { createHash, randomBytes } from 'node:crypto';
+import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import type { VolumeAnswers } from '@flotilla/api-client';
+import { type Clock, type Logger, OperatingError, type Timer, messageOf, syncDirectory } from '@flotilla/base';
+import { type Unpacking, measureTree, packTree, removeTree, syncTree, unpackTree } from '@flotilla/linux';
+
+export interface VolumeFiles {
+  list(): VolumeAnswers['list'];
+  measure(directory: string, signal: AbortSignal): Promise<VolumeAnswers['measure']>;
+  read(directory: string, send: Send, signal: AbortSignal): Promise<VolumeAnswers['read']>;
+  write(directory: string, piece: { readonly offset: number; readonly bytes: Buffer }): Promise<void>;
+  finish(directory: string, end: ArchiveEnd, signal: AbortSignal): Promise<VolumeAnswers['finish']>;
+  remove(directory: string): Promise<void>;
+  /** Removes what an earlier kubelet of this node was unpacking or removing. */
+  removeLeftovers(): Promise<void>;
+}
+
+/** Resolves when the receiver can take more. */
+type Send = (bytes: Buffer) => Promise<void>;
+
+interface ArchiveEnd {
+  readonly sha256: string;
+  readonly verifies: boolean;
+}
+
+export interface VolumeFilesOptions {
+  readonly root: string;
+  readonly nodeName: string;
+  /** Ends all uploads. */
+  readonly signal: AbortSignal;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Upload {
+  readonly path: string;
+  readonly tar: Unpacking;
+  readonly hash: ReturnType<typeof createHash>;
+  readonly abort: AbortController;
+  receivedBytes: number;
+  idleTimer: Timer | undefined;
+}
+
+/** An upload that gets no piece for this long is discarded. */
+const uploadIdleMs = 600_000;
+
+const failure = (text: string): OperatingError => new OperatingError('VOLUME_TRANSFER_FAILED', text);
+
+export function createVolumeFiles({ root, nodeName, signal: closed, clock, logger }: VolumeFilesOptions): VolumeFiles {
+  // The nodes of a local cluster share the root.
+  const scratchPrefix = `.scratch_${nodeName}_`;
+  const ownPrefix = `${scratchPrefix}${randomBytes(4).toString('hex')}_`;
+  let scratchCount = 0;
+  const scratchPath = (): string => join(root, `${ownPrefix}${scratchCount++}`);
+  const uploads = new Map<string, Upload>();
+  const entries = (): readonly string[] => (existsSync(root) ? readdirSync(root) : []);
+
+  const pathOf = (directory: string): string => {
+    if (!/^[a-z0-9][a-z0-9.-]*_[\w.-]*$/.test(directory)) throw failure(`"${directory}" is not the name of a volume`);
+    return join(root, directory);
+  };
+  const existingPath = (directory: string): string => {
+    const path = pathOf(directory);
+    if (!existsSync(path)) throw failure(`the directory ${path} is missing`);
+    return path;
+  };
+
+  const begin = (directory: string): Upload => {
+    if (existsSync(pathOf(directory))) throw failure(`the directory ${directory} exists already`);
+    const [path, abort] = [scratchPath(), new AbortController()];
+    mkdirSync(root, { recursive: true, mode: 0o700 });
+    mkdirSync(path);
+    // Containers run as users of their own. An entry for `.` overrides this.
+    chmodSync(path, 0o777);
+    const tar = unpackTree(path, abort.signal);
+    const upload = { path, tar, hash: createHash('sha256'), abort, receivedBytes: 0, idleTimer: undefined };
+    uploads.set(directory, upload);
+    return upload;
+  };
+
+  const stop = ({ abort, idleTimer }: Upload): void => {
+    idleTimer?.cancel();
+    abort.abort();
+  };
+  closed.addEventListener('abort', () => uploads.forEach(stop), { once: true });
+
+  const discard = async (directory: string): Promise<void> => {
+    const upload = uploads.get(directory);
+    if (!upload) return;
+    uploads.delete(directory);
+    stop(upload);
+    await upload.tar.ended;
+    await removeTree(upload.path);
+  };
+
+  /** Runs a step of an upload, which is discarded if the step fails. */
+  const advance = async <T>(directory: string, step: (upload: Upload) => Promise<T>): Promise<T> => {
+    const upload = uploads.get(directory);
+    if (!upload) throw failure('the upload has ended, because it was idle or the kubelet has restarted');
+    upload.idleTimer?.cancel();
+    try {
+      return await step(upload);
+    } catch (error) {
+      await discard(directory);
+      throw error;
+    }
+  };
+
+  return {
+    list: () => ({
+      path: root,
+      directories: entries().filter(
+        (name) =>
+          !name.startsWith('.') && statSync(join(root, name), { throwIfNoEntry: false })?.isDirectory() === true,
+      ),
+    }),
+    measure: (directory, signal) => measureTree(existingPath(directory), signal),
+    async read(directory, send, signal) {
+      const answer = await sendArchive(existingPath(directory), send, signal);
+      // To `tar`, a directory that is being removed has only lost some files.
+      existingPath(directory);
+      return answer;
+    },
+    write(directory, { offset, bytes }) {
+      if (offset === 0 && !uploads.has(directory)) begin(directory);
+      return advance(directory, async (upload) => {
+        if (offset !== upload.receivedBytes) throw failure(`expected offset ${upload.receivedBytes}, not ${offset}`);
+        upload.receivedBytes += bytes.length;
+        upload.hash.update(bytes);
+        await upload.tar.write(bytes);
+        if (upload.abort.signal.aborted) return;
+        upload.idleTimer = clock.after(uploadIdleMs, () => {
+          discard(directory).catch((error: unknown) =>
+            logger.warn('failed to discard an upload', { directory, reason: messageOf(error) }),
+          );
+        });
+      });
+    },
+    finish: (directory, { sha256, verifies }, caller) =>
+      advance(directory, async ({ path, tar, hash, abort }) => {
+        const signal = AbortSignal.any([caller, abort.signal]);
+        if (hash.digest('hex') !== sha256) throw failure('the archive did not arrive as it was sent');
+        await tar.finish();
+        await syncTree(path, signal);
+        if (verifies && (await sendArchive(path, () => Promise.resolve(), signal)).sha256 !== sha256)
+          throw failure('the copy differs from the original: the file system may lack a feature that the files need');
+        const { hasFiles } = await measureTree(path, signal);
+        signal.throwIfAborted();
+        renameSync(path, pathOf(directory));
+        uploads.delete(directory);
+        await syncDirectory(root);
+        return { hasFiles };
+      }),
+    async remove(directory) {
+      await discard(directory);
+      if (!existsSync(pathOf(directory))) return;
+      const scratch = scratchPath();
+      renameSync(pathOf(directory), scratch);
+      await syncDirectory(root);
+      await removeTree(scratch);
+    },
+    async removeLeftovers() {
+      for (const name of entries())
+        if (name.startsWith(scratchPrefix) && !name.startsWith(ownPrefix)) await removeTree(join(root, name));
+    },
+  };
+}
+
+async function sendArchive(path: string, send: Send, signal: AbortSignal): Promise<VolumeAnswers['read']> {
+  const hash = createHash('sha256');
+  let changes = '';
+  const chunks = async function* (): AsyncGenerator<Buffer, void> {
+    changes = yield* packTree(path, signal);
+  };
+  for await (const chunk of chunks()) {
+    hash.update(chunk);
+    await send(chunk);
+  }
+  return { sha256: hash.digest('hex'), changes };
+}

@@ -1,0 +1,91 @@
+import {
+  type PersistentVolume,
+  directoriesAnnotation,
+  everyNode,
+  holdAnnotation,
+  localProvisioner,
+  provisionedByAnnotation,
+  volumeNodeLabel,
+} from '@flotilla/api';
+import t from 'tap';
+import { decideMount } from '../../dist/volume/local-mounts.js';
+
+interface Case {
+  /** Default: all nodes share the directory. */
+  readonly home?: string;
+  /** Default: the volume has no record. */
+  readonly record?: string;
+  readonly isHeld?: boolean;
+  /** The directories that node `a` has. */
+  readonly has: readonly string[];
+  readonly expected: object;
+}
+
+const missing = { action: 'refuse', reason: /has lost its data.*volume restore data -n shop`.*volume reset/ };
+const cases: Readonly<Record<string, Case>> = {
+  'a new volume gets its directory': {
+    home: 'a',
+    record: '{}',
+    has: [],
+    expected: { action: 'create', path: '/v/pv_1' },
+  },
+  'a new directory is not mounted before it is recorded': {
+    home: 'a',
+    record: '{}',
+    has: ['pv_1'],
+    expected: { action: 'await record' },
+  },
+  'a recorded directory is mounted': {
+    home: 'a',
+    record: '{"a":"pv_1"}',
+    has: ['pv_1'],
+    expected: { action: 'mount' },
+  },
+  'a recorded directory is not created again': { home: 'a', record: '{"a":"pv_1"}', has: [], expected: missing },
+  'a volume without a record is mounted': { home: 'a', has: ['pv_1'], expected: { action: 'mount' } },
+  'a volume without a record is not created again': { home: 'a', has: [], expected: missing },
+  'a damaged record counts as none': { home: 'a', record: '{"a":', has: [], expected: missing },
+  "a record can't name another path": { home: 'a', record: '{"a":"pv_/../../etc"}', has: [], expected: missing },
+  "a local cluster's directory is not created again": { has: [], expected: missing },
+  'an earlier copy is not mounted': { home: 'a', record: '{"a":"pv_1"}', has: ['pv_0'], expected: missing },
+  'a volume of another node is not mounted': {
+    home: 'b',
+    has: ['pv_1'],
+    expected: { action: 'refuse', reason: /is on node b/ },
+  },
+  'a held volume is not mounted': {
+    isHeld: true,
+    has: ['pv_1'],
+    expected: { action: 'refuse', reason: /is held for a backup/ },
+  },
+  'a per-node volume is created on a further node': {
+    home: everyNode,
+    record: '{"b":"pv_1"}',
+    has: [],
+    expected: { action: 'create' },
+  },
+  'a per-node volume is not created twice on a node': {
+    home: everyNode,
+    record: '{"a":"pv_2"}',
+    has: ['pv_1'],
+    expected: { action: 'refuse', reason: /volume reset data -n shop --node a/ },
+  },
+};
+
+for (const [title, { home, record, isHeld, has, expected }] of Object.entries(cases)) {
+  void t.test(title, async (t) => {
+    const annotations = {
+      [provisionedByAnnotation]: localProvisioner,
+      ...(record !== undefined && { [directoriesAnnotation]: record }),
+      ...(isHeld === true && { [holdAnnotation]: '{"id":"1","purpose":"a backup","renewals":0}' }),
+    };
+    const volume: PersistentVolume = {
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
+      metadata: { name: 'pv', annotations, labels: home === undefined ? {} : { [volumeNodeLabel]: home } },
+      spec: { claimRef: { namespace: 'shop', name: 'data' }, local: { path: '/elsewhere/pv_1' } },
+    };
+    const exists = (path: string): boolean => has.some((name) => path === `/v/${name}`);
+    t.match(decideMount(volume, { nodeName: 'a', root: '/v', exists }), expected);
+  });
+}
