@@ -15,12 +15,14 @@ const end = frame(
 );
 const whole = Buffer.concat([frame('data', 'one'), frame('keepalive', ''), frame('data', 'two'), end]);
 
-function receive(response: Buffer): Promise<string> {
+const receive = (response: Buffer): Promise<string> => text(archiveFrom([...response].map((byte) => Buffer.of(byte))));
+
+function archiveFrom(response: readonly Buffer[]): AsyncIterable<Buffer> {
   const client = createMemoryServer({ clock: systemClock, randomness: systemRandomness }).client();
-  const post = () => Readable.from([...response].map((byte) => Buffer.of(byte)));
+  const post = () => Readable.from(response);
   const api = { ...client, transport: { ...client.transport, post } };
   const context = { api, clock: systemClock, signal: new AbortController().signal };
-  return text(download(context, { node: 'a', directory: 'pv_data' }, () => undefined));
+  return download(context, { node: 'a', directory: 'pv_data' }, () => undefined);
 }
 
 void t.test('a whole response gives the archive', async (t) => {
@@ -41,4 +43,14 @@ void t.test("a lost frame, and the kubelet's own failure, are errors", async (t)
     receive(Buffer.concat([frame('data', 'one'), frame('error', 'Input/output error')])),
     /Input\/output error/,
   );
+});
+
+void t.test('the end of an archive is passed on only after it is confirmed', async (t) => {
+  const records = ['a', 'b', 'c'].map((letter) => frame('data', letter.repeat(10_240)));
+  const passed: Buffer[] = [];
+  const read = async (): Promise<void> => {
+    for await (const chunk of archiveFrom([...records, frame('error', 'a file could not be read')])) passed.push(chunk);
+  };
+  await t.rejects(read(), /could not be read/);
+  t.equal(Buffer.concat(passed).length, 10_240);
 });

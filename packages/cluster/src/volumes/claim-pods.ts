@@ -34,12 +34,18 @@ export function whyNotReplaceable(pod: Pod, claimName: string): string | undefin
   return undefined;
 }
 
+/** A node keeps these for a moment after it has become Ready. */
+const readinessTaints = new Set(['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable']);
+
 /** Why a pod like this one would not be scheduled to the node. Resources and other pods are not considered. */
 export function whyNotSchedulable({ metadata, spec }: Pod, node: Node): string | undefined {
   const about = `pod ${metadata.name} can't run on node ${node.metadata.name}`;
+  // The scheduler's binding is not among the managed fields, so the pod was created with this field.
+  const isPinned = JSON.stringify(metadata.managedFields ?? []).includes('"f:nodeName"');
+  if (isPinned && spec.nodeName !== node.metadata.name) return `${about}: remove nodeName from its template first`;
   if (requiredNodeMatcher(spec)?.(node) === false) return `${about}: change its node selector or node affinity first`;
-  const taint = node.spec?.taints?.find(
-    (one) => one.effect !== 'PreferNoSchedule' && !tolerates(spec.tolerations ?? [], one),
-  );
+  const taint = node.spec?.taints
+    ?.filter(({ key, effect }) => effect !== 'PreferNoSchedule' && !readinessTaints.has(key))
+    .find((one) => !tolerates(spec.tolerations ?? [], one));
   return taint && `${about}: it does not tolerate the taint ${taint.key}`;
 }

@@ -112,12 +112,13 @@ export function judgeVolume(volume: PersistentVolume, { nodeName, node, listing 
       `${where}. If the machine comes back with its disk, so does the data. Otherwise ${remedy}`,
     );
   }
-  if (!wasCreated) return found('unused');
   if (typeof listing === 'string') {
     const declare = `. If the machine is gone for good, say so with \`flotilla node remove ${nodeName}\``;
     return found('unreachable', `can't be reached: ${listing}${home !== undefined && !isReady(node) ? declare : ''}`);
   }
+  // The directory counts even without a record: an older kubelet reports none, and a restored store may be older than the directory.
   if (listing.directories.includes(directory)) return found('present');
+  if (!wasCreated) return found('unused');
   const where = `${listing.path}/${directory} is missing${home === undefined ? '' : ` on node ${nodeName}`}`;
   return found('missing', `has lost its data: ${where}. If its disk is not mounted, mount it. Otherwise ${remedy}`);
 }

@@ -66,8 +66,12 @@ export async function askKubelet<Operation extends Exclude<keyof VolumeAnswers, 
   }
 }
 
+/** The most that the end of a tar archive takes: two blocks of zeros, and the padding of a record. */
+const trailerBytes = 1024 + 10_240;
+
 /**
- * Yields a directory as a tar archive, and ends normally only if all of it has arrived unchanged.
+ * Yields a directory as a tar archive, and ends normally only if all of it has arrived unchanged. The archive's end is withheld until
+ * then, so that a program at the other end of a pipe can't take a failed archive for a whole one either.
  * @param changed called at the end with a description of the files that changed while they were read, if any did
  * @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason
  */
@@ -81,13 +85,22 @@ export async function* download(
   const chunks = async function* (): AsyncGenerator<Buffer, void> {
     end = yield* stream(context, { node, operation: 'read', query: { directory } });
   };
+  const withheld: Buffer[] = [];
+  let withheldBytes = 0;
   for await (const chunk of chunks()) {
     hash.update(chunk);
-    yield chunk;
+    withheld.push(chunk);
+    withheldBytes += chunk.length;
+    for (let [first] = withheld; first && withheldBytes - first.length >= trailerBytes; [first] = withheld) {
+      withheld.shift();
+      withheldBytes -= first.length;
+      yield first;
+    }
   }
   if (hash.digest('hex') !== end.sha256)
     throw new OperatingError('VOLUME_TRANSFER_FAILED', `the archive from node ${node} did not arrive as it was sent`);
   if (end.changes !== '') changed(end.changes);
+  yield* withheld;
 }
 
 export interface Upload extends Copy {

@@ -1,5 +1,5 @@
 /** Asks before a node with volumes is removed. */
-import { directoryOnNode, everyNode, nodeOfVolume, persistentVolumes } from '@flotilla/api';
+import { type PersistentVolume, directoryOnNode, everyNode, nodeOfVolume, persistentVolumes } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { QuietContext } from './context.ts';
 
@@ -12,9 +12,12 @@ export async function claimsOnNode(
   node: string,
 ): Promise<readonly string[]> {
   const { items } = await api.resource(persistentVolumes).list({ signal });
+  const isOnNode = (volume: PersistentVolume): boolean =>
+    nodeOfVolume(volume) === everyNode
+      ? directoryOnNode(volume, node)?.wasCreated === true
+      : nodeOfVolume(volume) === node;
   return items
-    .filter((volume) => volume.status?.phase === 'Bound' && directoryOnNode(volume, node)?.wasCreated === true)
-    .filter((volume) => [node, everyNode].includes(nodeOfVolume(volume) ?? ''))
+    .filter((volume) => volume.status?.phase === 'Bound' && isOnNode(volume))
     .map(({ spec: { claimRef } }) => nameKey({ namespace: claimRef?.namespace, name: claimRef?.name ?? '' }))
     .sort();
 }
