@@ -110,9 +110,10 @@ interface Started {
 
 function startIn(directory: string, script: string, signal: AbortSignal): Started {
   signal.throwIfAborted();
-  const asRoot = hasSubordinateIds() ? ['unshare', ...newUserNamespaceArgs()] : [];
   // `tar -C` would interpret backslashes in the path.
-  const [program = '', ...argv] = [...asRoot, 'sh', '-c', `cd "$0" || exit 2; ${script}`, directory];
+  const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory];
+  const program = hasSubordinateIds() ? 'unshare' : 'sh';
+  const argv = hasSubordinateIds() ? [...newUserNamespaceArgs(), 'sh', ...shellArgs] : shellArgs;
   const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });
   // Each write gets the error too.
   child.stdin.on('error', () => child.stdin.destroy());

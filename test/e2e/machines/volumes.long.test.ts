@@ -149,6 +149,7 @@ void t.test('the volume of a database', { skip: hostsMissing() || postgresMissin
 
   await t.test(
     'a moved volume survives a power loss, and an unreachable one is neither moved nor replaced',
+    fullSizeOnly,
     async (t) => {
       await a.sh(`flotilla volume move ${claim} --to w`);
       await w.powerOff();
@@ -165,6 +166,8 @@ void t.test('the volume of a database', { skip: hostsMissing() || postgresMissin
   await t.test(
     'without its disk a volume does not mount, even if an earlier version kept no record of it',
     async (t) => {
+      await a.sh(`flotilla volume move ${claim} --to w`);
+      await expectAllRowsOn('w');
       await kubectl('annotate', 'pv', (await volumeOf(claim)).metadata.name, `${directoriesAnnotation}-`);
       await w.sh(`mount -t tmpfs none ${volumes}`);
       await deletePod('db-0');
