@@ -48,6 +48,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'local-upkeep.long.test.ts',
       'machine-access.long.test.ts',
       'machines/cluster.test.ts',
+      'machines/volumes.long.test.ts',
       'multicluster/fleet.long.test.ts',
       'multicluster/hostile.test.ts',
       'oldest-node.test.ts',
