@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, s
 import { mkdtemp } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
@@ -130,6 +130,24 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     t.match(await run('volume import restored - --replace', { input: 'no archive' }), { code: 1 });
     const listing = await runCommand('tar', ['-tv'], { input: await flotilla('volume export restored') });
     t.match(listing.stdout, /drwx------ 999\/999 .* \.\/db\/\n.* 999\/999 +12 .*starts/);
+  });
+
+  await t.test('a volume whose directory was deleted starts empty only on purpose', async (t) => {
+    const volumes = join(dirname((await flotilla('kubeconfig --path')).trim()), 'volumes');
+    const directory = readdirSync(volumes).find((name) => name.endsWith('_restored')) ?? '';
+    renameSync(join(volumes, directory), join(home, 'lost'));
+    const pod = database
+      .split('---')[1]
+      ?.replace('name: db }', 'name: other }')
+      .replace('claimName: data', 'claimName: restored');
+    await flotilla('apply -f -', pod);
+    const remedy = /restored has lost its data.*flotilla volume restore restored.*flotilla volume reset restored/;
+    await until('the pod has an event', async () => remedy.test(await flotilla('get events')));
+    t.match(await flotilla('status'), remedy);
+    t.match(await flotilla('volume list'), /data +- +present +[\d.]+ kB +never\n.*restored +- +missing/);
+    await flotilla('volume reset restored');
+    await until('the pod starts on an empty volume', async () => (await run('logs other')).stdout === '1\n');
+    await flotilla('delete pod other');
   });
 
   await t.test('it stays up with a webhook that refuses every write', fullSizeOnly, async (t) => {

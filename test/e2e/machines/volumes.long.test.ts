@@ -123,13 +123,23 @@ void t.test('the volume of a database', { skip: hostsMissing() || postgresMissin
     await t.rejects(post('--as=system:node:a', '--as-group=system:nodes'), /Forbidden/);
   });
 
-  await t.test('a move brings all rows to the other node, and deletes the source', async (t) => {
+  await t.test('a move brings all rows to the other node, and deletes the source last', async (t) => {
     t.match(await a.flotilla('volume', 'move', claim, '--to', 'x'), {
       code: 1,
       stderr: /node x, which does not exist/,
     });
-    t.match(await a.flotilla('volume', 'move', claim, '--to', 'a'), { code: 0, stderr: /is verified/ });
+    // The source can't be deleted, as if its machine had failed at that point.
+    await w.sh(`chattr +i ${volumes}`);
+    t.match(await a.flotilla('volume', 'move', claim, '--to', 'a'), {
+      code: 1,
+      stderr: /is verified[^]*repeat this command/,
+    });
     await expectAllRowsOn('a');
+    await w.sh(`chattr -i ${volumes}`);
+    t.match(await a.flotilla('volume', 'move', claim, '--to', 'a'), {
+      code: 0,
+      stderr: /^deleted the old copy on node w/,
+    });
     t.equal(await w.sh(`ls -A ${volumes}`), '');
   });
 
@@ -138,6 +148,22 @@ void t.test('the volume of a database', { skip: hostsMissing() || postgresMissin
     t.match((await a.flotilla('status')).stdout, /^! claim default\/data-db-0 is held for a move to node w/);
     await expectAllRowsOn('a');
   });
+
+  await t.test(
+    'after the source loses power during a move, the database starts there again',
+    fullSizeOnly,
+    async (t) => {
+      await a.sh(`flotilla volume move ${claim} --to w`);
+      await expectAllRowsOn('w');
+      const move = await startMove('a');
+      await w.powerOff();
+      t.equal(await move.exited, 1);
+      await powerOnWorker();
+      await expectAllRowsOn('w');
+      await a.sh(`flotilla volume move ${claim} --to a`);
+      await expectAllRowsOn('a');
+    },
+  );
 
   await t.test('a move whose target loses power leaves the database where it was', fullSizeOnly, async (t) => {
     const move = await startMove('w');

@@ -6,9 +6,12 @@ import {
   holdAnnotation,
   holdTimeoutMs,
   localProvisioner,
+  movedFromAnnotation,
   nodes,
+  persistentVolumeClaims,
   persistentVolumes,
   placeOnNode,
+  pods,
   provisionedByAnnotation,
   removedVolumesAnnotation,
 } from '@flotilla/api';
@@ -36,6 +39,7 @@ async function environment(t: Test, home: string, annotations: Readonly<Record<s
   await cluster.startControllers({ localVolumes: 'nodes', controllers: ['local-volume-provisioner'] });
   await run(1_000);
   return {
+    client,
     run,
     volumes,
     annotation: async (key: string) => (await volumes.get({ name: 'pv' })).metadata.annotations?.[key],
@@ -81,3 +85,44 @@ void t.test("a volume's node changes only together with its directory, and only 
   for (const path of ['/v/pv_data', '/v/other_data', '/etc/pv_next']) await t.rejects(move(path), /immutable/, path);
   await t.resolves(move('/v/pv_next'));
 });
+
+void t.test(
+  'a pod that is bound to the node which its volume has left is deleted, if it has a controller',
+  async (t) => {
+    const { client, run, volumes } = await environment(t, 'n2', { [movedFromAnnotation]: 'n1' });
+    const namespace = 'default';
+    const claim = await client.resource(persistentVolumeClaims).create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+      metadata: { namespace, name: 'data' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } }, volumeName: 'pv' },
+    });
+    const claimRef = { namespace, name: 'data', uid: claim.metadata.uid };
+    await volumes.patch({ name: 'pv' }, { type: 'application/merge-patch+json', body: { spec: { claimRef } } });
+    const owner = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'owner', controller: true };
+    for (const [name, nodeName, ownerReferences] of [
+      ['bare', 'n1', []],
+      ['home', 'n2', [owner]],
+      ['stray', 'n1', [owner]],
+    ] as const) {
+      await client.resource(pods).create({
+      apiVersion: 'v1',
+      kind: 'Pod',
+        metadata: { namespace, name, ownerReferences },
+        spec: {
+          nodeName,
+          containers: [{ name: 'db', image: 'db' }],
+          volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }],
+        },
+      });
+    }
+    await run(2_000);
+    const left = (await client.resource(pods).list()).items.filter(
+      ({ metadata }) => metadata.deletionTimestamp === undefined,
+    );
+    t.same(
+      left.map(({ metadata }) => metadata.name),
+      ['bare', 'home'],
+    );
+  },
+);
