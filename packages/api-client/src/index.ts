@@ -17,6 +17,7 @@ export {
   createRenewableClient,
 } from './client/client.ts';
 export type { Manifest, ManifestValue, QuantityField, QuantityValue } from './client/manifest.ts';
+export type { CallObserver } from './transport/observed-transport.ts';
 export type { LogSink } from './log-sink.ts';
 export type { Candidate, ElectionService, CampaignResult } from './transport/election-service.ts';
 export {
@@ -51,7 +52,7 @@ export {
   createIndexer,
   namespaceIndex,
 } from './informer/indexer.ts';
-export { type InformerFactory, createInformerFactory } from './informer/informer-factory.ts';
+export { type InformerFactory, type KindInformerOptions, createInformerFactory } from './informer/informer-factory.ts';
 export {
   type ChangeHandlers,
   type Informer,
@@ -74,6 +75,7 @@ export { type MemoryCall, type MemoryServer, type MemoryVerb, createMemoryServer
 export { type Discovery, type ServedResource, discoverResources } from './client/served-resources.ts';
 export { type PodBinding, bindPod, evictPod, readScale, writeScale } from './client/subresources.ts';
 export type {
+  BearerToken,
   CallOptions,
   Fence,
   GetOptions,
@@ -81,11 +83,13 @@ export type {
   ObjectList,
   Patch,
   PatchType,
+  ReadHints,
   ResourceRef,
   Selectors,
   Transport,
   WatchEvent,
   WatchOptions,
+  Write,
   WriteOptions,
 } from './transport/transport.ts';
 export { type WorkQueue, type WorkQueueOptions, createWorkQueue } from './work-queue/work-queue.ts';

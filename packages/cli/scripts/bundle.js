@@ -15,7 +15,7 @@ import { readScript } from '@flotilla/base/child-process';
 import { catalog } from '@flotilla/cluster';
 import { daemons } from '@flotilla/cluster/daemon';
 import { build } from 'esbuild';
-import { writeEntryTypes } from './entry-types.js';
+import { typeLibraries, writeEntryTypes } from './entry-types.js';
 import { licensesOf } from './licenses.js';
 import * as x509 from './x509.js';
 
@@ -299,10 +299,7 @@ copyFileSync(`${root}packages/runtime/dist/stdio/log-process.cjs`, `${outdir}.ne
 writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
 writeFileSync(
   `${outdir}.new/LICENSES.txt`,
-  licensesOf(
-    built.flatMap(({ metafile }) => Object.keys(metafile.inputs)),
-    root,
-  ),
+  licensesOf([...built.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...Object.values(typeLibraries)], root),
 );
 rmSync(outdir, { recursive: true, force: true });
 renameSync(`${outdir}.new`, outdir);

@@ -2,15 +2,24 @@
  * The types of what programs import from the npm package. TypeScript writes a description for each module, and ours import each other by the
  * names of workspaces, which the package does not have. So the descriptions that an entry point needs are copied, and import each other by place.
  * A name is followed through the index of its workspace to the module that has it: an index would bring all others along. The copies
- * describe CommonJS, so that programs of both module systems can import them.
+ * describe CommonJS, so that programs of both module systems can import them. The package has no dependencies, so the descriptions of
+ * the libraries that public types use are copied too.
  */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 
 const named = /\b(import|export)( type)? \{([^}]*)\} from ['"]([^'"]+)['"];/g;
 const inline = /\bimport\(['"]([^'"]+)['"]\)[.](\w+)/g;
 const starred = /\bexport (?:type )?[*] from ['"]([^'"]+)['"];/g;
+const wholeEntry = /\bexport type [*] from ['"](@flotilla[/][^'"]+)['"];/g;
 const anySpecifier = /(\bfrom |\bimport\()(['"])([.][^'"]*)\2/g;
+
+/** The libraries whose types are in the package, and the folder of each one's `index.d.ts`. */
+export const typeLibraries = {
+  'json-schema-to-ts': 'node_modules/json-schema-to-ts/lib/types',
+  'ts-algebra': 'node_modules/ts-algebra/lib',
+};
+const librarySpecifier = new RegExp(`\\bfrom ['"](${Object.keys(typeLibraries).join('|')})['"]`, 'g');
 
 /** @param entries name → path of the compiled module from `root`, without its ending */
 export function writeEntryTypes({ entries, root, directory }) {
@@ -18,7 +27,18 @@ export function writeEntryTypes({ entries, root, directory }) {
   const copied = new Set();
   for (const [name, path] of Object.entries(entries)) {
     copy(`${path}.d.ts`);
-    write(`${name}.d.cts`, `export * from '${importPath(`${name}.d.cts`, `${path}.d.ts`)}';\n`);
+    write(
+      `${name}.d.cts`,
+      `/** @module flotilla/${name} */\nexport * from '${importPath(`${name}.d.cts`, `${path}.d.ts`)}';\n`,
+    );
+  }
+  // The libraries' imports have no file endings, which only CommonJS allows.
+  write('libraries/package.json', '{ "type": "commonjs" }\n');
+  for (const [name, folder] of Object.entries(typeLibraries)) {
+    for (const file of readdirSync(join(root, folder), { recursive: true }).filter((one) => one.endsWith('.d.ts'))) {
+      const place = join('libraries', name, file);
+      write(place, withLibraryPaths(textOf(join(folder, file)), place));
+    }
   }
 
   function copy(file) {
@@ -35,6 +55,7 @@ export function writeEntryTypes({ entries, root, directory }) {
           })
           .join('\n');
       })
+      .replace(wholeEntry, (_, specifier) => `export type * from '${homePath(place, { file: entryOf(specifier) })}';`)
       .replace(inline, (whole, specifier, name) => {
         if (!specifier.startsWith('@flotilla/')) return whole;
         const home = homeOf(specifier, name);
@@ -46,9 +67,10 @@ export function writeEntryTypes({ entries, root, directory }) {
         copy(target);
         return `${before}${quote}${importPath(place, target)}${quote}`;
       });
-    const foreign = /from ['"]((?![.]|node:)[^'"]+)['"]/.exec(byPlace)?.[1];
+    const text = withLibraryPaths(byPlace, place);
+    const foreign = /(?:from |import\()['"]((?![.]|node:)[^'"]+)['"]/.exec(text)?.[1];
     if (foreign !== undefined) throw new Error(`${file}: the package has no types of ${foreign}`);
-    write(place, byPlace);
+    write(place, text);
   }
 
   function homePath(place, { file }) {
@@ -56,14 +78,16 @@ export function writeEntryTypes({ entries, root, directory }) {
     return importPath(place, file);
   }
 
-  /** The module that declares what a workspace exports by this name. */
-  function homeOf(specifier, name) {
+  /** The description of a workspace's entry point, such as `@flotilla/api/objects`. */
+  function entryOf(specifier) {
     const [, workspace, subpath] = /^@flotilla[/]([\w-]+)(?:[/](.+))?$/.exec(specifier);
     const { exports } = JSON.parse(readFileSync(join(root, 'packages', workspace, 'package.json'), 'utf8'));
-    const home = declaration(
-      join('packages', workspace, exports[subpath === undefined ? '.' : `./${subpath}`].types),
-      name,
-    );
+    return join('packages', workspace, exports[subpath === undefined ? '.' : `./${subpath}`].types);
+  }
+
+  /** The module that declares what a workspace exports by this name. */
+  function homeOf(specifier, name) {
+    const home = declaration(entryOf(specifier), name);
     if (!home) throw new Error(`${specifier} exports no ${name}`);
     return home;
   }
@@ -79,6 +103,8 @@ export function writeEntryTypes({ entries, root, directory }) {
         : homeOf(specifier, found.name);
     }
     if (new RegExp(`^export (?:declare )?(?:abstract )?[a-z]+ ${name}\\b`, 'm').test(text)) return { file, name };
+    // A namespace of types, such as `appsV1`.
+    if (text.includes(`export type { ${name} };`)) return { file, name };
     for (const [, specifier] of text.matchAll(starred)) {
       const found = declaration(besides(file, specifier), name);
       if (found) return found;
@@ -97,6 +123,13 @@ export function writeEntryTypes({ entries, root, directory }) {
     mkdirSync(dirname(join(directory, place)), { recursive: true });
     writeFileSync(join(directory, place), text);
   }
+}
+
+function withLibraryPaths(text, place) {
+  return text.replace(
+    librarySpecifier,
+    (_, name) => `from '${relative(dirname(place), `libraries/${name}/index.js`)}'`,
+  );
 }
 
 /** `type A, b as c` → the names there and here. */

@@ -18,11 +18,18 @@ export {
   snapshotOf,
   tableOf,
 } from './explain/snapshot.ts';
-export type { ClusterEvent, EventsOfInterest, QueueingHint } from './framework/cluster-event.ts';
+export type {
+  ClusterEvent,
+  ClusterEventType,
+  EventsOfInterest,
+  NodeEvent,
+  QueueingHint,
+} from './framework/cluster-event.ts';
 export { Nominations } from './framework/nominations.ts';
 export {
   type AnyPlugin,
   type Namespaces,
+  type PermitAnswer,
   type PermitResult,
   type Placement,
   type Plugin,
@@ -35,10 +42,11 @@ export {
   maxNodeScore,
 } from './framework/plugin.ts';
 export { type Profile, type WeightedPlugin, createProfile } from './framework/profile.ts';
-export type { Diagnosis, PluginRejection, Rejection } from './framework/rejection.ts';
+export type { Diagnosis, PluginRejection, Rejection, Shortfall } from './framework/rejection.ts';
 export { type CycleResult, type CyclesInput, SchedulingCycles } from './framework/scheduling-cycle.ts';
 export { leanPod } from './nodes/lean-pod.ts';
-export { NodeTable } from './nodes/node-table.ts';
+export { NodeTable, type Place } from './nodes/node-table.ts';
+export type { PodRequests, Requests } from './nodes/pod-requests.ts';
 export type { ResourceColumn } from './nodes/resource-columns.ts';
 export { schedulerOptionTable } from './options.ts';
 export { type SchedulingQueue, type SchedulingQueueOptions, createSchedulingQueue } from './queue/scheduling-queue.ts';

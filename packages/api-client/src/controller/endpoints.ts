@@ -1,7 +1,7 @@
 /** The health and metrics endpoints of a controller, over plain HTTP. */
 import { type Logger, OperatingError, messageOf } from '@flotilla/base';
 import { type Metrics, createEndpoints, gaugeOf, processMetrics } from '@flotilla/base/metrics';
-import { type MetricsServer, startMetricsServer } from '../monitoring/metrics-server.ts';
+import { startMetricsServer } from '../monitoring/metrics-server.ts';
 
 /** The address of `/healthz`, `/livez`, `/readyz` and `/metrics`. */
 export interface EndpointAddress {
@@ -22,7 +22,7 @@ interface EndpointOptions extends EndpointAddress {
 }
 
 /** @throws OperatingError code `LISTEN_FAILED` */
-export async function serveEndpoints(options: EndpointOptions): Promise<MetricsServer> {
+export async function serveEndpoints(options: EndpointOptions): Promise<{ close(): Promise<void> }> {
   const isInPod = Boolean(process.env['KUBERNETES_SERVICE_HOST']);
   // Node takes an empty host as all addresses, of both IP families where the pod has them.
   const { name, metrics, state, logger, host = isInPod ? '' : '127.0.0.1', port = isInPod ? 8080 : 0 } = options;

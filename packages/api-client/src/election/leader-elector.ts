@@ -15,7 +15,6 @@ import { setMaxListeners } from 'node:events';
 import {
   AssertionFailure,
   type Clock,
-  type Logger,
   type Randomness,
   silentLogger,
   systemClock,
@@ -24,6 +23,7 @@ import {
 import type { ApiClient } from '../client/client.ts';
 import type { ElectionOptions, Leadership } from './election.ts';
 import { isLeaderFenced, isUnimplemented } from '../transport/errors.ts';
+import { type LogSink, loggerOver } from '../log-sink.ts';
 import { fencedElection } from './fenced-election.ts';
 import { plainElection } from './plain-election.ts';
 import type { Fence } from '../transport/transport.ts';
@@ -51,7 +51,7 @@ export interface LeaderElectorOptions {
   onStoppedLeading?(): void;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
-  readonly logger?: Logger;
+  readonly logger?: LogSink;
 }
 
 export interface LeaderElector {
@@ -63,7 +63,8 @@ export interface LeaderElector {
 type Ending = { readonly reason: string } | { readonly failure: unknown };
 
 export function createLeaderElector(options: LeaderElectorOptions): LeaderElector {
-  const { clock = systemClock, randomness = systemRandomness, logger = silentLogger, client, name, identity } = options;
+  const { clock = systemClock, randomness = systemRandomness, client, name, identity } = options;
+  const logger = loggerOver(options.logger ?? silentLogger);
   const electionOptions: ElectionOptions = { ...options, clock, randomness, logger };
   const { elections } = client.transport;
   let election = elections ? fencedElection(elections, electionOptions) : plainElection(electionOptions);

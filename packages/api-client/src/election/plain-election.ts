@@ -4,6 +4,7 @@
  */
 import { messageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { revisionOf } from '../client/keys.ts';
+import { isForbidden } from '../transport/errors.ts';
 import type { Election, ElectionOptions, Leadership } from './election.ts';
 import { type Acquisition, createLeaseLock } from './lease-object.ts';
 import { farewell, revokeTimeoutMs } from './lease-session.ts';
@@ -37,8 +38,10 @@ export function plainElection(options: ElectionOptions): Election {
           const acquired = await lock.acquire(client, signal);
           if (acquired) return leadershipOf(acquired);
         } catch (error) {
+          // A missing permission does not go away by itself, so it is worth a warning.
+          const level = isForbidden(error) ? 'warn' : 'debug';
           if (!signal.aborted)
-            logger.debug('failed to acquire the Lease', { election: name, reason: messageOf(error) });
+            logger[level]('failed to acquire the Lease', { election: name, reason: messageOf(error) });
         }
         await sleep(clock, retryMs * (1 + 0.2 * randomness.next()), signal);
       }

@@ -5,11 +5,11 @@ import type { ApiClient, ResourceType } from '../client/client.ts';
 import { type Informer, type InformerOptions, createInformer } from './informer.ts';
 
 /** The options that may differ from kind to kind. */
-type OwnOptions<T extends KubeObject> = Pick<InformerOptions<T>, 'indexers' | 'transform' | 'hints'>;
+export type KindInformerOptions<T extends KubeObject> = Pick<InformerOptions<T>, 'indexers' | 'transform' | 'hints'>;
 
 export interface InformerFactory {
   /** The shared informer of a kind. The first call creates it, with that call's options. */
-  informer<T extends KubeObject>(type: ResourceType<T>, options?: OwnOptions<T>): Informer<T>;
+  informer<T extends KubeObject>(type: ResourceType<T>, options?: KindInformerOptions<T>): Informer<T>;
   /** Starts the informers that are not running yet. */
   start(group: TaskGroup): void;
   waitForSync(signal: AbortSignal): Promise<void>;
@@ -28,7 +28,7 @@ export function createInformerFactory(
   };
 
   return {
-    informer<T extends KubeObject>(type: ResourceType<T>, own: OwnOptions<T> = {}) {
+    informer<T extends KubeObject>(type: ResourceType<T>, own: KindInformerOptions<T> = {}) {
       const key = `${type.group}/${type.version}/${type.plural}`;
       const known = informers.get(key);
       // Callers with the same group, version and plural mean the same type T.

@@ -5,7 +5,7 @@
 import type { KubeObject, Node, Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
 
-interface NodeEvent<T extends string> {
+export interface NodeEvent<T extends string> {
   readonly type: T;
   readonly node: Node;
 }

@@ -62,11 +62,15 @@ function schedulesAlike(a: Node, b: Node): boolean {
   );
 }
 
+/** All nodes and the pods on them. A node is a row. The members that are marked as internal are not for custom plugins. */
 export class NodeTable {
+  /** @internal */
   readonly changes = new RowChanges();
-  /** The affinity terms of the pods that are placed. */
+  /** The affinity terms of the pods that are placed. @internal */
   readonly terms = new AffinityTerms();
+  /** @internal */
   readonly images = new ImageIndex();
+  /** @internal */
   readonly claims = new UsedClaims();
   readonly #rowOf = new Map<string, number>();
   readonly #rows: (Row | undefined)[] = [];
@@ -155,12 +159,12 @@ export class NodeTable {
     return place && this.#rows[place.row]?.name;
   }
 
-  /** Row → its number of selected pods. Valid until the table changes. */
+  /** Row → its number of selected pods. Valid until the table changes. @internal */
   countsOf(selection: PodSelection): PodsByRow {
     return this.#counts.of(selection, this.#places.values());
   }
 
-  /** The domains of a topology label. Valid until the table changes. */
+  /** The domains of a topology label. Valid until the table changes. @internal */
   domains(label: string): TopologyDomains {
     const known = this.#domains.get(label);
     // Rebuild the domains when there are too many, or the names of deleted nodes would pile up.
@@ -182,7 +186,7 @@ export class NodeTable {
     return bits;
   }
 
-  /** Adds a node, or updates it. */
+  /** Adds a node, or updates it. @internal */
   putNode(node: Node): void {
     const number = this.#rowFor(node.metadata.name);
     const row = this.#row(number);
@@ -197,6 +201,7 @@ export class NodeTable {
     this.#nodeChanged(number, node);
   }
 
+  /** @internal */
   removeNode(name: string): void {
     const number = this.#rowOf.get(name);
     if (number === undefined || !this.isCandidate(number)) return;
@@ -206,13 +211,13 @@ export class NodeTable {
     this.#releaseIfEmpty(number);
   }
 
-  /** Accounts a pod to a node, moving it from any other. @param key the pod's `namespace/name` */
+  /** Accounts a pod to a node, moving it from any other. @internal @param key the pod's `namespace/name` */
   putPod(key: string, pod: Pod, node: string): void {
     this.removePod(key);
     this.#count({ key, pod, row: this.#rowFor(node), requests: requestsOf(pod) }, 1);
   }
 
-  /** @returns whether the pod was accounted to any node. */
+  /** @returns whether the pod was accounted to any node. @internal */
   removePod(key: string): boolean {
     const place = this.#places.get(key);
     if (!place) return false;
@@ -224,6 +229,7 @@ export class NodeTable {
   /**
    * Runs a function that temporarily removes or adds pods on rows to see how a filter would decide. These are not
    * reported as changes. The function must leave the table as it found it.
+   * @internal
    */
   tryOut<T>(run: (trial: Trial) => T): T {
     this.#trials++;
