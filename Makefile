@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long test-times other-nodes tools bench bench-kubernetes bench-api bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down build check test test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -67,6 +67,10 @@ test-times: build ## record the times of the latest test runs, which order the q
 
 tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with micromamba) and client libraries for tests
 	node dist-test/tools/build.js
+
+docs: build ## generate the reference of flotilla/client, flotilla/cluster and flotilla/brain, in reference/
+	node dist-test/tools/build.js package-tools
+	node dist-test/tools/reference.js reference
 
 # Runs seeds of simulated clusters; a failing one prints its trace and how to replay it.
 sim: build ## simulate clusters of the store from seeds (SEEDS=100 FROM=1)
@@ -147,4 +151,4 @@ turns: build $(NODE24) ## find the longest turn of the event loop under large re
 	node bench/dist/store/long-turns.js --node $(NODE24)
 
 clean: ## remove what was built
-	rm -rf packages/*/dist packages/*/dist-test packages/*/gen dist-test bench/dist .node node_modules/.installed
+	rm -rf reference packages/*/dist packages/*/dist-test packages/*/gen dist-test bench/dist .node node_modules/.installed

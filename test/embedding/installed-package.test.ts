@@ -1,12 +1,14 @@
 /** The packed package in projects of every kind: module systems, TypeScript's ways to find a module, and the command in an empty directory. */
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fullSizeOnly, sampled } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
+import { programPath, skipWithout } from '../tools/programs.ts';
 import { doorsWork, moduleSystems, runDoors } from './entry-points.ts';
+import { manifestsProgram } from './manifests-program.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
 
 /** Returns the paths to which the relative links of a page lead. */
@@ -16,7 +18,7 @@ function linksOf(page: string): readonly string[] {
 }
 
 t.test('the packed package', async (t) => {
-  const { directory, packedBytes, unpackedBytes, remove } = await installPackage(['@types/node']);
+  const { directory, tarball, packedBytes, unpackedBytes, remove } = await installPackage(['@types/node']);
   t.teardown(remove);
 
   await t.test('depends on no other, and is as large as the README says', async (t) => {
@@ -88,6 +90,31 @@ t.test('the packed package', async (t) => {
       t.strictSame({ code, stdout }, { code: 0, stdout: '' });
     });
   }
+
+  await t.test('has input types that take every valid manifest, and types for custom resources', async (t) => {
+    const project = join(directory, 'inputs');
+    await mkdir(project);
+    await writeFile(join(project, 'manifests.mts'), manifestsProgram());
+    await copyFile(join(repository, 'test/fixtures/public-types.mts'), join(project, 'public-types.mts'));
+    const strictest = { strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true };
+    const compilerOptions = { ...strictest, module: 'nodenext', noEmit: true, types: ['node'] };
+    await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+    const { code, stdout } = await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]);
+    t.strictSame({ code, stdout }, { code: 0, stdout: '' });
+  });
+
+  await t.test('passes the checks of packages', { skip: skipWithout('package-tools') }, async (t) => {
+    const tool = (name: string): string => join(programPath('package-tools'), 'node_modules/.bin', name);
+    const checks = {
+      'publint finds no problem': [tool('publint'), '--strict', tarball],
+      'the types are right for every module resolution': [tool('attw'), '--no-definitely-typed', tarball],
+      'every type in a public signature is exported': [join(repository, 'dist-test/tools/reference.js')],
+    };
+    for (const [title, args] of Object.entries(checks)) {
+      const { code, stdout, stderr } = await runCommand(process.execPath, args, { cwd: directory });
+      t.equal(code, 0, title, { output: stdout + stderr });
+    }
+  });
 
   await t.test(
     'npx flotilla up starts a cluster in an empty directory',

@@ -66,6 +66,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
     const quietly = ['--quiet', '--batch-mode'];
     run('mvn', [...quietly, '--file', manifest, 'dependency:copy-dependencies', `-DoutputDirectory=${directory}`]);
   },
+  'package-tools': installPackages,
   'test-runners': installPackages,
   'guestbook-packages': installPackages,
 };

@@ -38,6 +38,7 @@ export const libraryManifests = {
   tilt: 'tilt/environment.yml',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',
+  'package-tools': 'package-tools/package.json',
   'test-runners': 'node/package.json',
 } as const;
 export type Library = keyof typeof libraryManifests;
@@ -52,6 +53,7 @@ export const prebuiltTools: readonly Tool[] = [
   'docker-compose',
   'kubernetes',
   'minio',
+  'package-tools',
   'python-kubernetes',
   'test-runners',
 ];
