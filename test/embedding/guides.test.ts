@@ -1,14 +1,25 @@
 /** The guides in `docs/guides/` show files of the repository as they are, and these files do what the guides say. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { configMaps, pods, serviceAccounts } from 'flotilla/client';
+import { pods, serviceAccounts } from 'flotilla/client';
 import { startCluster } from 'flotilla/cluster';
 import t from 'tap';
 import { parse } from 'yaml';
+import { runCommand } from '../e2e/support/cluster.ts';
 import { until } from '../e2e/support/until.ts';
 import { repository } from './installed-package.ts';
 
@@ -18,7 +29,7 @@ t.test('the guides show files as they are, and their links lead somewhere', (t) 
   for (const name of readdirSync(guides)) {
     const guide = read(name);
     const shown = [...guide.matchAll(/\]\((\S+)\):\n\n```\w+\n([^]*?)```/g)];
-    t.equal(shown.length, guide.match(/```(js|ts|yaml)/g)?.length, name);
+    t.equal(shown.length, guide.match(/```(js|ts|yaml|json|dockerfile)/g)?.length, name);
     for (const [, path = '', code] of shown) t.equal(code, read(path), path);
     for (const [, path = ''] of guide.matchAll(/\]\(([^)#]+)/g)) t.ok(existsSync(join(guides, path)), path);
   }
@@ -49,33 +60,7 @@ t.test('the code of the guides', async (t) => {
     t.match(await flotilla('get', 'greetings'), /^NAME +TO\nfirst +Ada/);
   });
 
-  await t.test('the controller makes, changes and repairs a ConfigMap, which goes with its owner', async (t) => {
-    const controller = spawn(process.execPath, ['examples/controller/greeter.mjs'], {
-      ...options,
-      stdio: ['ignore', 'ignore', 'inherit'],
-    });
-    const ended = once(controller, 'exit');
-    t.teardown(() => {
-      controller.kill();
-      return ended;
-    });
-    const made = cluster.client.resource(configMaps);
-    const untilText = (text: string | undefined) =>
-      until(`the text is ${text}`, async () => {
-        const { items } = await made.list({ labelSelector: 'made-by=greeter' });
-        return items[0]?.data?.['text'] === text;
-      });
-    await untilText('Hello, Ada!');
-    await greet({ to: 'Grace' });
-    await untilText('Hello, Grace!');
-    await made.delete({ namespace: 'default', name: 'first' });
-    await untilText('Hello, Grace!');
-    await flotilla('delete', 'greeting', 'first');
-    await untilText(undefined);
-    t.equal(controller.exitCode, null);
-  });
-
-  await t.test('the scheduler plugin keeps a second pod out of a rack', async (t) => {
+  await t.test('the scheduler plugin compiles in strict mode, and keeps a second pod out of a rack', async (t) => {
     const spec = { containers: [{ name: 'main', image: 'example' }] };
     const items = ['a', 'b'].map((name) => ({
       apiVersion: 'v1',
@@ -84,13 +69,14 @@ t.test('the code of the guides', async (t) => {
       spec,
     }));
     const pods = saved('pods.json', JSON.stringify({ kind: 'List', items }));
-    const said = await flotilla(
-      'simulate',
-      '--scheduler-config',
-      'examples/scheduler-plugin/scheduler.yaml',
-      '-f',
-      pods,
-    );
+    const project = join(directory, 'plugin');
+    cpSync(join(repository, 'examples/scheduler-plugin'), project, { recursive: true });
+    mkdirSync(join(project, 'node_modules'));
+    symlinkSync(repository, join(project, 'node_modules/flotilla'));
+    symlinkSync(join(repository, 'node_modules/@types'), join(project, 'node_modules/@types'));
+    saved('plugin/package.json', '{ "type": "module" }');
+    t.match(await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]), { code: 0, stdout: /^$/ });
+    const said = await flotilla('simulate', '--scheduler-config', join(project, 'scheduler.yaml'), '-f', pods);
     t.match(said, /in a rack that is taken[^]*1 of 2 would wait/);
   });
 

@@ -1,20 +1,22 @@
 // A custom scheduler plugin: at most one pod labeled `spread: racks` runs in each rack.
-//
-//   flotilla scheduler --config scheduler.yaml
+import type { NodeTable, PluginContext, Pod, SchedulerPlugin } from 'flotilla/client';
+
+/** The racks that have such a pod. `preFilter` computes them, and `filter` receives them. */
+type TakenRacks = Set<string | undefined>;
 
 /** A plugin gets the context (caches, a client, a clock) and its arguments from the configuration. */
-export function createPlugin(_context, { label = 'rack' } = {}) {
+export function createPlugin(_context: PluginContext, { label = 'rack' } = {}): SchedulerPlugin<TakenRacks> {
   const rejection = { reasons: ['node(s) were in a rack that is taken'], resolvable: true };
-  const wantsOwnRack = (pod) => pod.metadata.labels?.spread === 'racks';
-  const rackOf = (nodes, row) => nodes.node(row).metadata.labels?.[label];
+  const wantsOwnRack = (pod: Pod) => pod.metadata.labels?.['spread'] === 'racks';
+  const rackOf = (nodes: NodeTable, row: number) => nodes.node(row).metadata.labels?.[label];
 
   return {
     name: 'OnePerRack',
     // A rejected pod is requeued on these events.
-    events: { podRemoved: (pod, event) => wantsOwnRack(event.pod), nodeAdded: () => true },
+    events: { podRemoved: (_pod, event) => wantsOwnRack(event.pod), nodeAdded: () => true },
     preFilter(pod, nodes) {
       if (!wantsOwnRack(pod)) return { outcome: 'skip' };
-      const taken = new Set();
+      const taken: TakenRacks = new Set();
       for (const place of nodes.placed()) if (wantsOwnRack(place.pod)) taken.add(rackOf(nodes, place.row));
       return { outcome: 'filter', state: taken };
     },
