@@ -101,8 +101,8 @@ t.test('on Flotilla', { skip }, async (t) => {
   const run = openShell(t, { KUBECONFIG: cluster.kubeconfig, HOME: cluster.directory });
   // Each step builds on the one before, so a step that throws ends the test.
   const step = async (title: string, work: () => Promise<void>): Promise<void> => {
+    t.comment(title);
     await work();
-    t.pass(title);
   };
 
   await step('one of two replicas leads, reconciles and repairs, and locks nobody out', async () => {
