@@ -359,6 +359,7 @@ export {
   type Probes,
   dockerAnnotations,
   healthcheckProbes,
+  missingImageVolumes,
   secondsToBecomeHealthy,
   withoutExpansion,
 } from './pod/docker-annotations.ts';

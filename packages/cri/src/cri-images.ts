@@ -25,6 +25,8 @@ export interface Image {
   readonly pinned: boolean;
   /** Not in CRI. */
   readonly healthcheck?: ImageHealthcheck | undefined;
+  /** Not in CRI: the VOLUME directories, as the image spells them. */
+  readonly volumes?: readonly string[] | undefined;
 }
 
 /** Docker's HEALTHCHECK. 0 stands for the default. */

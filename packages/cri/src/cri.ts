@@ -151,6 +151,11 @@ export interface ContainerConfig {
   readonly mounts: readonly Mount[];
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
+  /**
+   * Not in CRI, and honored only by the sandbox runtime: a directory of the caller's that holds the container's writable layer. A later
+   * container of the same image continues with its files. Default: the layer is removed with the container.
+   */
+  readonly kept_layer?: string;
   /** Relative to the sandbox's `log_directory`. */
   readonly log_path: string;
   /** Keeps stdin open for attach. Default: false. */

@@ -23,6 +23,8 @@ export interface NodeRuntime {
   hasProgram?(program: string): boolean;
   /** True if it mounts image volumes. Default: a pod with an image volume is rejected. */
   readonly mountsImages?: boolean;
+  /** True if it honors `ContainerConfig.kept_layer`. */
+  readonly keepsLayers?: boolean;
   /** True if the machine's mount at this path has not propagated to the runtime. Default: it shares the machine's mounts. */
   missesMount?(path: string): boolean;
   /**

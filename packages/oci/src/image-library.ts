@@ -135,6 +135,7 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       username: isNumber ? '' : user,
       pinned: held.has(stored.id),
       ...(stored.config.healthcheck && { healthcheck: stored.config.healthcheck }),
+      ...(stored.config.volumes.length > 0 && { volumes: stored.config.volumes }),
     };
     return { image, stored };
   };

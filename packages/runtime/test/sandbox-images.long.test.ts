@@ -193,6 +193,21 @@ await t.test('a layer hides files of those below, and brings links, rights and o
   }
 });
 
+await t.test('a kept layer has the changes of earlier containers', withAll, async (test) => {
+  const bench = await openFor(test);
+  await bench.bring('kept', { layers: [[...base, { name: 'doomed', text: 'x' }]] });
+  const layer = join(bench.directory, 'kept-layer');
+  mkdirSync(layer);
+  await bench.output('kept:1', { ...shell('echo written > /note; busybox rm /doomed'), kept_layer: layer });
+  const look = shell('cat /note /doomed 2>/dev/null');
+  test.same(await bench.output('kept:1', { ...look, kept_layer: layer }), ['written']);
+  test.same(await bench.output('kept:1', look), ['x'], 'any other container starts from the image');
+  writeFileSync(join(layer, 'large'), Buffer.alloc(20_000_000, 1));
+  const id = await bench.start('kept:1', { ...look, kept_layer: layer });
+  const usage = await bench.node.stats?.writableLayer({ container_id: id });
+  test.ok((usage?.bytes ?? 0) >= 20_000_000, "the layer counts as the container's ephemeral storage");
+});
+
 await check('an image that leads out of itself changes nothing outside', async (test) => {
   const bench = await openFor(test);
   const name = '../../../outside';

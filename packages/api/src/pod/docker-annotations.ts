@@ -2,7 +2,7 @@
  * Annotations that ask for what Docker does and the spec of a pod or Service can't say. The add-on `compose` writes them; the
  * kubelet, the proxy and the cluster DNS read them.
  */
-import type { Container } from '../object.ts';
+import type { Container, Pod } from '../object.ts';
 
 export const dockerAnnotations = {
   /** On a pod: `USER[:GROUP]` with names from the image, for the containers without `runAsUser`. */
@@ -11,6 +11,15 @@ export const dockerAnnotations = {
   healthcheck: 'flotilla.dev/healthcheck',
   /** On a pod: names of claim and emptyDir volumes, with commas. An empty one is filled with what the image has at its mount path. */
   fillVolumes: 'flotilla.dev/fill-volumes',
+  /**
+   * On a pod: a JSON list of the mount paths that it has only for its image's VOLUME directories. Those that the image does not declare
+   * are not mounted. A container whose image declares a directory that it does not mount is not started: see `missingImageVolumes`.
+   */
+  imageVolumes: 'flotilla.dev/image-volumes',
+  /** On a pod: `SERVICE/KEY`. Its first container continues with the writable layer of an earlier one of this namespace, node and value. */
+  keptLayer: 'flotilla.dev/kept-layer',
+  /** On a Service: `KEY=COUNT`, with commas. Each node keeps up to COUNT writable layers of `SERVICE/KEY` while no pod uses them. */
+  keptLayers: 'flotilla.dev/kept-layers',
   /** On a pod: names of networks, with commas. The pod resolves an alias on the first of them that has it. */
   networks: 'flotilla.dev/networks',
   /** On a Service: `ALIAS.NETWORK`, with commas. */
@@ -18,6 +27,25 @@ export const dockerAnnotations = {
   /** On a Service, with the value `true`: its cluster IP forwards every port and protocol to the endpoints of its first port. */
   allPorts: 'flotilla.dev/all-ports',
 } as const;
+
+const missingVolumesReason = 'ImageVolumesMissing';
+const missingVolumesPrefix = "waiting for volumes for the image's VOLUME directories:";
+
+/** The waiting state by which a kubelet reports the VOLUME directories that a pod with `dockerAnnotations.imageVolumes` lacks. */
+export const missingImageVolumes = {
+  reason: missingVolumesReason,
+  /** Returns the state for these absolute paths. */
+  describe: (paths: readonly string[]) => ({
+    reason: missingVolumesReason,
+    message: [missingVolumesPrefix, ...paths.map((path) => encodeURI(path))].join(' '),
+  }),
+  /** Returns the paths that the pod's first container waits for. */
+  read: ({ status }: Pod): readonly string[] => {
+    const { reason, message = '' } = status?.containerStatuses?.[0]?.state?.waiting ?? {};
+    if (reason !== missingVolumesReason) return [];
+    return message.slice(missingVolumesPrefix.length).trim().split(' ').filter(Boolean).map(decodeURI);
+  },
+};
 
 /** A field that is absent or 0 has Docker's default. */
 export interface DockerHealthcheck {

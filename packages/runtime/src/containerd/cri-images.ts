@@ -3,7 +3,7 @@ import { OperatingError, codeOf, isRecord, messageOf, remoteAddressesOf, unlessA
 import type { ImageService } from '@flotilla/cri';
 import { type RegistrySettings, loopbackRemedy, parseImageName } from '@flotilla/oci';
 import { type CriClient, failed, failure } from './cri-client.ts';
-import { readHealthcheck } from './ctr.ts';
+import { readDockerSettings } from './ctr.ts';
 import { filesystemFromWire, imageFromWire } from './from-wire.ts';
 
 export function createImageService(client: CriClient, endpoint: string, registries: RegistrySettings): ImageService {
@@ -21,7 +21,7 @@ export function createImageService(client: CriClient, endpoint: string, registri
       const { image: found } = await failed(images.ImageStatus({ image }), 'IMAGE_LIST_FAILED');
       if (!found) return {};
       const status = imageFromWire(found);
-      return { image: verbose === true ? { ...status, healthcheck: await readHealthcheck(endpoint, status) } : status };
+      return { image: verbose === true ? { ...status, ...(await readDockerSettings(endpoint, status)) } : status };
     },
     async pullImage({ image, auth, sandbox_config: sandbox }, { signal } = {}) {
       await checkRegistry(parseImageName(image.image).host, registries);

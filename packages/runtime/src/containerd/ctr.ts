@@ -22,9 +22,15 @@ export function ctrEnvironment(endpoint: string): NodeJS.ProcessEnv {
 }
 
 /** An image's ID is the digest of its config. @throws OperatingError `IMAGE_PULL_FAILED` */
-export async function readHealthcheck(endpoint: string, { id }: Image): Promise<Image['healthcheck']> {
-  const failure = { code: 'IMAGE_PULL_FAILED', what: "read the image's HEALTHCHECK" };
-  return parseImageConfig(Buffer.from(await run(endpoint, ['ctr', 'content', 'get', id], failure))).healthcheck;
+export async function readDockerSettings(
+  endpoint: string,
+  { id }: Image,
+): Promise<Pick<Image, 'healthcheck' | 'volumes'>> {
+  const failure = { code: 'IMAGE_PULL_FAILED', what: "read the image's HEALTHCHECK and VOLUME" };
+  const { healthcheck, volumes } = parseImageConfig(
+    Buffer.from(await run(endpoint, ['ctr', 'content', 'get', id], failure)),
+  );
+  return { healthcheck, volumes };
 }
 
 /** Fills the container's empty volumes that ask for it, with the sandbox runtime's own step. @throws OperatingError `INVALID_CONTAINER` */

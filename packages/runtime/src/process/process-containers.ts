@@ -299,6 +299,11 @@ export class ProcessContainers implements RuntimeService {
     return this.#containerStore.directoryOf(id);
   }
 
+  /** Undefined if the container's writable layer is in its own directory. */
+  keptLayerOf(id: string): string | undefined {
+    return this.#containers.get(id)?.record.config.kept_layer;
+  }
+
   /** Empty for a container that is not running. */
   processesOf(id: string): readonly number[] {
     const container = this.#containers.get(id);

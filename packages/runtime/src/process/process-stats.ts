@@ -4,7 +4,7 @@
  */
 import type { Clock } from '@flotilla/base';
 import type { ContainerFilter, ContainerStats, StatsService } from '@flotilla/cri';
-import { directoryUsageOf, findMarked, networkUsage, processUsage } from '@flotilla/linux';
+import { addUsage, directoryUsageOf, findMarked, networkUsage, noUsage, processUsage } from '@flotilla/linux';
 import { markerVariable } from './environment.ts';
 import { matchesLabels } from './cri-view.ts';
 import type { ProcessContainers } from './process-containers.ts';
@@ -26,7 +26,11 @@ export interface ProcessStatsOptions {
 export function processStats(containers: ProcessContainers, options: ProcessStatsOptions): StatsService {
   return {
     listContainerStats: ({ filter = {} }) => Promise.resolve({ stats: containerStats(containers, filter, options) }),
-    writableLayer: ({ container_id: id }) => directoryUsageOf(containers.directoryOf(id)),
+    async writableLayer({ container_id: id }) {
+      const keptLayer = containers.keptLayerOf(id);
+      const kept = keptLayer === undefined ? noUsage : await directoryUsageOf(keptLayer);
+      return addUsage(await directoryUsageOf(containers.directoryOf(id)), kept);
+    },
     processesOf: ({ container_id: id }) => containers.processesOf(id),
   };
 }

@@ -113,6 +113,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     images: images.service,
     hasProgram,
     mountsImages: true,
+    keepsLayers: true,
     missesMount: (path) => !isSameInside(namespaces, realpathSync(path)),
     stats: processStats(containers, { clock, podsHaveNetworks: true }),
     streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers) }),

@@ -51,7 +51,7 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
       ...config.mounts.flatMap(mountImageVolume),
       ...(image
         ? [
-            mountImage(directory, image, { mayCopy: options.isBuildStep !== true }),
+            mountImage(directory, image, { mayCopy: options.isBuildStep !== true, keptLayer: config.kept_layer }),
             ...config.mounts.flatMap(fillVolume),
           ]
         : mountMachineRoot(directory, context)),

@@ -1,5 +1,5 @@
 /** The root file system of a container with an image: the image's shared layers under a writable upper directory. */
-import { chmodSync, mkdirSync, symlinkSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { isRecord } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
@@ -25,15 +25,28 @@ export function imageOf({ directory }: Pick<ContainerContext, 'directory'>): Kep
   );
 }
 
+interface MountOptions {
+  /** Whether the layers may be copied where there is no overlayfs. Default: true. */
+  readonly mayCopy?: boolean;
+  /** The directory of a writable layer that outlives the container. It may hold the files of an earlier one. */
+  readonly keptLayer?: string | undefined;
+}
+
 /** Prepares a directory that has an empty `root`, and returns the step that mounts the image there. */
 export function mountImage(
   directory: string,
   { layers, canOverlay }: KeptImage,
-  { mayCopy } = { mayCopy: true },
+  { mayCopy = true, keptLayer }: MountOptions = {},
 ): Step {
-  for (const name of ['upper', 'work']) mkdirSync(join(directory, name));
-  // World-readable, whatever the kubelet's umask is.
-  chmodSync(join(directory, 'upper'), 0o755);
+  const writable = keptLayer === undefined ? directory : realpathSync(keptLayer);
+  if (!existsSync(join(writable, 'work'))) {
+    mkdirSync(join(writable, 'upper'), { recursive: true });
+    // World-readable, whatever the kubelet's umask is.
+    chmodSync(join(writable, 'upper'), 0o755);
+    mkdirSync(join(writable, 'work'));
+  }
+  if (keptLayer !== undefined)
+    for (const name of ['upper', 'work']) symlinkSync(join(writable, name), join(directory, name));
   // Use short names: the kernel accepts only one page of mount options.
   for (const [index, layer] of layers.entries()) symlinkSync(layer, join(directory, String(index)));
   const names = [...layers.keys()];
@@ -41,7 +54,9 @@ export function mountImage(
   const lower = names.toReversed().join(':') || 'root';
   const overlay = canOverlay ? `userxattr,lowerdir=${lower},upperdir=upper,workdir=work` : '';
   if (!mayCopy) return ['mount_overlay', directory, overlay];
-  return ['mount_root', directory, overlay, 'sh', '-c', copyLayers, 'sh', whiteoutsName, ...names];
+  const copy = ['sh', '-c', copyLayers, 'sh', whiteoutsName, ...names];
+  if (keptLayer === undefined) return ['mount_root', directory, overlay, ...copy];
+  return ['mount_kept_root', directory, overlay, writable, ...copy];
 }
 
 /** The upper directory of a container's overlay. */

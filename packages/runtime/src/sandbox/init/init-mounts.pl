@@ -74,6 +74,18 @@ sub mount_root {
   restrict('root', 'nodev');
 }
 
+# Like mount_root, for a writable layer that outlives the container. A copy of the image is made in that layer, and only once.
+sub mount_kept_root {
+  my ($directory, $overlay, $layer, @copy) = @_;
+  chdir $directory or die "$directory: $!\n";
+  my $is_copied = -e "$layer/copied";
+  return if !$is_copied && length $overlay && try_mount('overlay', 'root', 'overlay', "nodev,$overlay");
+  mkdir "$layer/root" or $! == 17 or die "failed to create $layer/root: $!\n";
+  must_mount("$layer/root", 'root', '', 'bind');
+  mount_root('.', '', $is_copied ? () : @copy);
+  open my $mark, '>', "$layer/copied" or die "failed to create $layer/copied: $!\n";
+}
+
 sub mount_overlay {
   my ($directory, $overlay) = @_;
   chdir $directory or die "$directory: $!\n";
