@@ -236,8 +236,12 @@ function withMetrics(options: KubeletOptions): MeteredOptions {
   return { ...options, metrics, ownMetrics, runtime: withOperationMetrics(runtime, metrics, clock) };
 }
 
-function directoriesIn(dataDirectory: string): { readonly podsDirectory: string; readonly logsDirectory: string } {
-  return { podsDirectory: join(dataDirectory, 'pods'), logsDirectory: join(dataDirectory, 'logs') };
+function directoriesIn(dataDirectory: string): Record<'podsDirectory' | 'logsDirectory' | 'layersDirectory', string> {
+  return {
+    podsDirectory: join(dataDirectory, 'pods'),
+    logsDirectory: join(dataDirectory, 'logs'),
+    layersDirectory: join(dataDirectory, 'kept-layers'),
+  };
 }
 
 interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0], 'client' | 'pods'> {

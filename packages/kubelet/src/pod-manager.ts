@@ -16,6 +16,7 @@ import { containerStarter, sandboxStarter } from './container/container-starter.
 import { createContainerStops, type ContainerStops } from './container/container-stops.ts';
 import { withHostPrograms } from './container/host-programs.ts';
 import { createImagePuller } from './container/image-pull.ts';
+import { createKeptLayers } from './volume/kept-layers.ts';
 import { createResizer } from './container/resizer.ts';
 import type { SharedImages } from './container/shared-images.ts';
 import type { NodeDescription } from './node/node-description.ts';
@@ -49,6 +50,7 @@ export interface PodManagerOptions {
   readonly podsDirectory: string;
   readonly logsDirectory: string;
   readonly localMounts: LocalMounts;
+  readonly layersDirectory: string;
   readonly staticPodPath: string | undefined;
   readonly imageFallback: boolean;
   readonly seccompDefault: boolean;
@@ -87,8 +89,19 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const statuses = createStatusManager({ client, logger });
   const services = createServiceCache({ client, clock, logger });
   const configWatches = createConfigWatches({ client, clock, logger });
-  const configs = createRuntimeConfigs({ ...options, services, plainProcesses });
-  const cleanup = createPodCleanup({ runtime, directories, csi, logsDirectory });
+  const keptLayers = createKeptLayers({
+    directory: options.layersDirectory,
+    clock,
+    listPods: (): readonly Pod[] => dispatcher.list(),
+    listServices: () => services.listIfSynced(),
+  });
+  const configs = createRuntimeConfigs({
+    ...options,
+    services,
+    plainProcesses,
+    keptLayers: nodeRuntime.keepsLayers === true ? keptLayers : undefined,
+  });
+  const cleanup = createPodCleanup({ runtime, directories, csi, keptLayers, logsDirectory });
   const runHook = hookRunner({ runtime, dial, clock });
   const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };

@@ -1,8 +1,9 @@
 /** Starts the sandbox and the containers of a pod: image pull, CRI calls, postStart hook, and an event for each step. */
-import { runtimeClasses, type Container, type Pod } from '@flotilla/api';
+import { missingImageVolumes, runtimeClasses, type Container, type Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { codeOf, messageOf } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
+import { unmountedImageVolumes } from '../pod/docker-annotations.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { graceSecondsOf } from '../pod/pod-spec.ts';
 import { sandboxView, type SandboxView } from '../pod/pod-view.ts';
@@ -86,6 +87,8 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
     if ('retry' in volumeImages) return volumeImages;
     const image = await puller.ensure(pull);
     if ('retry' in image) return image;
+    const unmounted = unmountedImageVolumes(pod, container, image.image);
+    if (unmounted.length > 0) return { retry: missingImageVolumes.describe(unmounted) };
     try {
       const config = await configs.forContainer({ ...request, ...image, ...volumeImages, sandboxConfig }, signal);
       const created = await runtime.createContainer({

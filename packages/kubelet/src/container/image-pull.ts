@@ -14,7 +14,7 @@ import {
 import type { SharedImages } from './shared-images.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import { readConfigObject } from '../pod/config-objects.ts';
-import { asksForHealthcheck } from '../pod/docker-annotations.ts';
+import { needsDockerSettings } from '../pod/docker-annotations.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 
 export interface ImageRequest {
@@ -120,7 +120,7 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     const startedAtMs = clock.monotonicMs();
     const imageRef = await pullWith(service, request);
     const seconds = ((clock.monotonicMs() - startedAtMs) / 1000).toFixed(3);
-    const { image } = await service.imageStatus({ image: { image: imageRef }, verbose: asksForHealthcheck(pod) });
+    const { image } = await service.imageStatus({ image: { image: imageRef }, verbose: needsDockerSettings(pod) });
     const size = image ? ` Image size: ${image.size} bytes.` : '';
     const message = `Successfully pulled image "${container.image}" in ${seconds}s (${seconds}s including waiting).${size}`;
     recordEvent(pod, { type: 'Normal', reason: 'Pulled', message });
@@ -161,7 +161,7 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
       let shared: SharedImage | undefined;
       try {
         shared = await sharedImages?.find(image, request.pod, request.signal);
-        present = (await images?.imageStatus({ image: { image }, verbose: asksForHealthcheck(request.pod) }))?.image;
+        present = (await images?.imageStatus({ image: { image }, verbose: needsDockerSettings(request.pod) }))?.image;
       } catch (error) {
         const reason = inspectFailures[codeOf(error) ?? ''];
         if (reason === undefined) throw error;

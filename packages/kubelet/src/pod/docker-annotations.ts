@@ -1,10 +1,15 @@
 /** Reads the annotations by which a pod asks for Docker's treatment of its image (`dockerAnnotations`). */
+import { posix } from 'node:path';
 import { type Container, type Pod, type Probes, dockerAnnotations, healthcheckProbes } from '@flotilla/api';
 import { OperatingError, isRecord } from '@flotilla/base';
-import type { Image } from '@flotilla/cri';
+import type { Image, Mount } from '@flotilla/cri';
 
 /** These need a runtime with images. */
-export const imageAnnotations: readonly string[] = [dockerAnnotations.healthcheck, dockerAnnotations.fillVolumes];
+export const imageAnnotations: readonly string[] = [
+  dockerAnnotations.healthcheck,
+  dockerAnnotations.fillVolumes,
+  dockerAnnotations.keptLayer,
+];
 
 function listOf({ metadata }: Pod, annotation: string): readonly string[] {
   return metadata.annotations?.[annotation]?.split(',') ?? [];
@@ -32,8 +37,45 @@ export function networkDomains(pod: Pod, clusterDomain: string): readonly string
   return names.length === 0 || domain.length > 253 ? [] : [domain];
 }
 
-export function asksForHealthcheck({ metadata }: Pod): boolean {
-  return metadata.annotations?.[dockerAnnotations.healthcheck] !== undefined;
+/** Whether the pod needs the image's HEALTHCHECK or VOLUME directories, which are not part of CRI's image status. */
+export function needsDockerSettings({ metadata: { annotations = {} } }: Pod): boolean {
+  return dockerAnnotations.healthcheck in annotations || dockerAnnotations.imageVolumes in annotations;
+}
+
+function volumeDirectories(image: Image | undefined): readonly string[] {
+  return (image?.volumes ?? []).map((path) => posix.resolve('/', path)).filter((path) => path !== '/');
+}
+
+/** Returns the image's VOLUME directories that the pod's first container does not mount, if the pod has promised to mount them all. */
+export function unmountedImageVolumes(pod: Pod, container: Container, image: Image | undefined): readonly string[] {
+  if (pod.metadata.annotations?.[dockerAnnotations.imageVolumes] === undefined || !isFirst(pod, container)) return [];
+  const mounted = (container.volumeMounts ?? []).map(({ mountPath }) => posix.resolve('/', mountPath));
+  return volumeDirectories(image).filter((path) => !mounted.includes(path));
+}
+
+/**
+ * Leaves out the mounts that the pod has only for a VOLUME directory which this image does not declare.
+ * @throws OperatingError `CONTAINER_CONFIG`
+ */
+export function withoutStaleImageVolumes(
+  pod: Pod,
+  mounts: readonly Mount[],
+  image: Image | undefined,
+): readonly Mount[] {
+  const text = pod.metadata.annotations?.[dockerAnnotations.imageVolumes];
+  if (text === undefined) return mounts;
+  const paths: readonly unknown[] = parseAnnotation(
+    text,
+    Array.isArray,
+    `${dockerAnnotations.imageVolumes} must be a JSON list`,
+  );
+  const declared = volumeDirectories(image);
+  return mounts.filter(({ container_path: path }) => !paths.includes(path) || declared.includes(path));
+}
+
+/** The other containers of a Compose service's pod were injected, or are there for debugging. */
+export function isFirst({ spec }: Pod, { name }: Container): boolean {
+  return spec.containers[0]?.name === name;
 }
 
 /**
@@ -45,7 +87,7 @@ export function imageProbesOf(pod: Pod, container: Container, image: Image | und
   const check = image?.healthcheck;
   if (text === undefined || !check || (container.startupProbe ?? container.livenessProbe ?? container.readinessProbe))
     return undefined;
-  const asked = requestOf(text);
+  const asked = parseAnnotation(text, isRecord, `${dockerAnnotations.healthcheck} must be a JSON object`);
   const setting = (name: Exclude<keyof typeof check, 'test'>): number => {
     const value = asked[name];
     return typeof value === 'number' && value > 0 ? Math.ceil(value) : check[name];
@@ -60,14 +102,14 @@ export function imageProbesOf(pod: Pod, container: Container, image: Image | und
   });
 }
 
-function requestOf(text: string): Readonly<Record<string, unknown>> {
-  const problem = `the annotation ${dockerAnnotations.healthcheck} must be a JSON object`;
+function parseAnnotation<T>(text: string, isValid: (value: unknown) => value is T, rule: string): T {
+  const problem = `the annotation ${rule}`;
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
     throw new OperatingError('CONTAINER_CONFIG', problem, { cause: error });
   }
-  if (isRecord(value)) return value;
+  if (isValid(value)) return value;
   throw new OperatingError('CONTAINER_CONFIG', problem);
 }

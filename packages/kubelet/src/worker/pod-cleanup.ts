@@ -3,6 +3,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 import { removeLog, type RuntimeService } from '@flotilla/cri';
+import type { KeptLayers } from '../volume/kept-layers.ts';
 import { identityOf, podLogDirectory } from '../pod/pod-identity.ts';
 import { attemptsOf, readPodView } from '../pod/pod-view.ts';
 import type { CsiVolumes } from '../volume/csi-volumes.ts';
@@ -13,7 +14,7 @@ export interface PodCleanup {
   removeDeadContainers(pod: Pod): Promise<void>;
   /** Removes the pod's sandboxes, containers, volumes and logs. Its CSI volumes must be unmounted. */
   removePod(pod: Pod): Promise<void>;
-  /** Removes the volumes and logs of pods that were deleted while no kubelet ran. */
+  /** Removes the volumes and logs of pods that were deleted while no kubelet ran, and the kept layers that are no longer wanted. */
   removeOrphanedFiles(isOrphan: (uid: string) => boolean): Promise<void>;
 }
 
@@ -21,13 +22,20 @@ export interface PodCleanupOptions {
   readonly runtime: RuntimeService;
   readonly directories: PodDirectories;
   readonly csi: Pick<CsiVolumes, 'tearDownOrphans'>;
+  readonly keptLayers: KeptLayers;
   readonly logsDirectory: string;
 }
 
 /** The newest attempt of a container, and the one before it for `logs --previous`. */
 const keptAttempts = 2;
 
-export function createPodCleanup({ runtime, directories, csi, logsDirectory }: PodCleanupOptions): PodCleanup {
+export function createPodCleanup({
+  runtime,
+  directories,
+  csi,
+  keptLayers,
+  logsDirectory,
+}: PodCleanupOptions): PodCleanup {
   return {
     async removeDeadContainers(pod) {
       const view = await readPodView(runtime, identityOf(pod).uid);
@@ -58,6 +66,7 @@ export function createPodCleanup({ runtime, directories, csi, logsDirectory }: P
         const [, , uid] = name.split('_');
         if (uid !== undefined && isOrphan(uid)) rmSync(join(logsDirectory, name), { recursive: true, force: true });
       }
+      await keptLayers.removeUnwanted();
     },
   };
 }

@@ -3,7 +3,17 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
-import { dockerAnnotations, events, nodes, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
+import {
+  dockerAnnotations,
+  events,
+  missingImageVolumes,
+  nodes,
+  pods,
+  secrets,
+  type Container,
+  type Pod,
+  type PodSpec,
+} from '@flotilla/api';
 import { type ComplianceOptions, createBench, runtimeCompliance } from '@flotilla/cri/compliance';
 import {
   startContainerd,
@@ -192,7 +202,10 @@ t.test(
       { name: 'data/seed', text: 'seed', mode: 0o640, ...owner },
       { name: 'escape', type: 'symlink', linkname: containerd.directory },
     ]);
-    const config = { Healthcheck: { Test: ['CMD-SHELL', 'cat /data/healthy'], Interval: 1e9 } };
+    const config = {
+      Healthcheck: { Test: ['CMD-SHELL', 'cat /data/healthy'], Interval: 1e9 },
+      Volumes: { '/data/': {} },
+    };
     const image = 'localhost/docker:1';
     await containerd.importImage({ name: image, layers: [layer], config });
     const bench = await openContainerdKubelet(test);
@@ -200,6 +213,7 @@ t.test(
       [dockerAnnotations.user]: 'web:staff',
       [dockerAnnotations.healthcheck]: '{}',
       [dockerAnnotations.fillVolumes]: 'data,escape',
+      [dockerAnnotations.imageVolumes]: '["/data"]',
     };
     const names = ['data', 'escape'];
     const script =
@@ -218,6 +232,15 @@ t.test(
     test.match(await until(async () => (await warnings())[0]), { reason: 'Unhealthy', message: /healthy/ });
     const log = await until(async () => (await bench.get('/containerLogs/default/docker/main')).text || undefined);
     test.equal(log, '101 50 750 101 640 101 seed\n', "a symlink in the image does not lead to the host's files");
+
+    await bench.createPod('unmounted', { containers: [container(image, { command: sh('true') })] }, { annotations });
+    const reported = await until(async () => {
+      const paths = missingImageVolumes.read(
+        await bench.client.resource(pods).get({ namespace: 'default', name: 'unmounted' }),
+      );
+      return paths.length > 0 ? paths : undefined;
+    });
+    test.same(reported, ['/data'], "a pod that lacks a volume for its image's VOLUME reports it");
   },
 );
 

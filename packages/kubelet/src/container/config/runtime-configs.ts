@@ -7,12 +7,13 @@ import type { ApiClient } from '@flotilla/api-client';
 import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig } from '@flotilla/cri';
 import type { NodeDescription } from '../../node/node-description.ts';
 import { readConfigObject } from '../../pod/config-objects.ts';
-import { imageProbesOf } from '../../pod/docker-annotations.ts';
+import { imageProbesOf, isFirst, withoutStaleImageVolumes } from '../../pod/docker-annotations.ts';
 import { podLogDirectory } from '../../pod/pod-identity.ts';
 import type { SandboxView } from '../../pod/pod-view.ts';
 import { terminationMount } from '../../pod/termination-message.ts';
 import { prepareMountPoints } from '../../volume/mounts.ts';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
+import type { KeptLayers } from '../../volume/kept-layers.ts';
 import { containerConfig, sandboxConfig } from './container-config.ts';
 import type { NodeDns } from './dns-config.ts';
 import { containerEnvironment } from './environment.ts';
@@ -35,6 +36,8 @@ export interface RuntimeConfigsOptions {
   readonly podsDirectory: string;
   readonly logsDirectory: string;
   readonly seccompDefault: boolean;
+  /** Undefined if the runtime can't keep a writable layer. */
+  readonly keptLayers: KeptLayers | undefined;
   readonly plainProcesses: NodeRuntime['plainProcesses'];
 }
 
@@ -84,8 +87,10 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
       const imageProbes = imageProbesOf(pod, container, image);
       const config = containerConfig({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault });
-      if (!plainProcesses) prepareMountPoints(config.mounts, input);
-      return config;
+      const mounts = withoutStaleImageVolumes(pod, config.mounts, image);
+      if (!plainProcesses) prepareMountPoints(mounts, input);
+      const keptLayer = image && isFirst(pod, container) ? options.keptLayers?.acquire(pod, image.id) : undefined;
+      return { ...config, mounts, ...(keptLayer !== undefined && { kept_layer: keptLayer }) };
     },
   };
 }

@@ -9,6 +9,8 @@ export interface ServiceCache {
   list(): readonly Service[];
   /** Waits for the initial sync first, but for 10 s at most: static pods must start without an API server. */
   listSynced(): Promise<readonly Service[]>;
+  /** Undefined until the Services have been listed. */
+  listIfSynced(): readonly Service[] | undefined;
 }
 
 const syncTimeoutMs = 10_000;
@@ -23,6 +25,7 @@ export function createServiceCache(options: {
   return {
     start: (group) => informer.start(group),
     list: () => informer.list(),
+    listIfSynced: () => (informer.hasSynced() ? informer.list() : undefined),
     async listSynced() {
       const timeout = timeoutSignal(syncTimeoutMs);
       await informer.waitForSync(timeout).catch((error: unknown) => {
