@@ -1,6 +1,7 @@
 /**
  * The add-on `compose` and the controllers on the in-memory API server, with two pretended kubelets. The tag of an image says how its
- * container behaves: `ending`, `crashing`, `missing`, `sick`, or else well. A pod takes two steps to start, and two to stop.
+ * container behaves: `ending`, `crashing`, `missing`, `sick`, or else well. One tagged `volume` has the VOLUME `/data`.
+ * A pod takes two steps to start, and two to stop.
  */
 import type { Test } from 'tap';
 import {
@@ -10,8 +11,10 @@ import {
   customKinds,
   customResourceDefinitions,
   definitionSource,
+  dockerAnnotations,
   isFinished,
   isTerminating,
+  missingImageVolumes,
   nodes,
   pods,
   timestamp,
@@ -37,13 +40,18 @@ async function stackKinds() {
   return customKinds(definitionSource(definition, () => definition));
 }
 
-function statusOf({ spec }: Pod, now: string): PodStatus {
-  const { name, image = '' } = spec.containers[0] ?? { name: '' };
+function statusOf({ metadata, spec }: Pod, now: string): PodStatus {
+  const { name, image = '', volumeMounts = [] } = spec.containers[0] ?? { name: '' };
   const tag = image.split(':')[1];
   const isEnded = tag === 'ending' || (tag === 'crashing' && spec.restartPolicy === 'Never');
   const terminated = { exitCode: tag === 'ending' ? 0 : 1, finishedAt: now };
-  const waiting =
-    tag === 'missing'
+  const lacksVolume =
+    tag === 'volume' &&
+    metadata.annotations?.[dockerAnnotations.imageVolumes] !== undefined &&
+    !volumeMounts.some(({ mountPath }) => mountPath === '/data');
+  const waiting = lacksVolume
+    ? missingImageVolumes.describe(['/data'])
+    : tag === 'missing'
       ? { reason: 'ErrImagePull', message: 'not found' }
       : tag === 'crashing' && { reason: 'CrashLoopBackOff' };
   const ready = !isEnded && !waiting && tag !== 'sick';

@@ -15,10 +15,10 @@ function translated(t: Test, text: string, { files = {}, sharesFiles = true, nod
 
 const web = (keys: string): string => `services: {web: {image: i, ${keys}}}`;
 
-await t.test('sync+restart warns of a path that no build can bring', async (t) => {
-  const rule = (path: string): string => `{path: ${path}, action: sync+restart, target: /x}`;
-  const { warnings } = translated(t, web(`build: app, develop: {watch: [${rule('app/a')}, ${rule('proxy.conf')}]}`));
-  t.match(warnings, [/proxy.conf is not in the build context/]);
+await t.test('rebuild warns if the service has no build, and sync+restart needs none', async (t) => {
+  const rules = '[{path: a, action: rebuild}, {path: proxy.conf, action: sync+restart, target: /x}]';
+  const { warnings } = translated(t, web(`develop: {watch: ${rules}}`));
+  t.match(warnings, [/rebuild brings no files into a service without a build/]);
   t.equal(warnings.length, 1);
 });
 

@@ -1,4 +1,4 @@
-/** `flotilla compose ps`: a row for each replica, and one for a service that has none yet. */
+/** `flotilla compose ps`: a row for each replica, and one for a service that has none yet or is stopped. */
 import { createServer } from 'node:net';
 import type { Pod } from '@flotilla/api';
 import { codeOf } from '@flotilla/base';
@@ -32,7 +32,10 @@ export async function ps(session: Session, flags: PsFlags): Promise<void> {
     .flatMap(([Service, { object, pods }]) => {
       const common = { Service, Image: object.spec.task.image, Ports: ports.get(Service) ?? '' };
       const { phase = 'Starting', message } = object.status ?? {};
-      const absent: Condition = { State: 'created', Status: message ? `${phase}: ${message}` : phase };
+      const absent: Condition = {
+        State: phase === 'Stopped' ? 'exited' : 'created',
+        Status: message ? `${phase}: ${message}` : phase,
+      };
       if (pods.length === 0) return object.spec.replicas === 0 ? [] : [{ ...common, Name: '', Node: '', ...absent }];
       return pods.map((pod) => ({
         ...common,
@@ -89,7 +92,7 @@ export async function warnOfTakenPorts(
 ): Promise<void> {
   const fixedPortsOf = ({ spec }: StackService): number[] =>
     (spec.ports ?? []).flatMap(({ published, protocol = 'TCP' }) => (protocol === 'TCP' && published) || []);
-  const own = new Set([...before.values()].flatMap(({ object }) => fixedPortsOf(object)));
+  const own = new Set([...before.values()].flatMap(({ object }) => (object.spec.stopped ? [] : fixedPortsOf(object))));
   for (const [name, service] of services) {
     for (const wanted of fixedPortsOf(service).filter((one) => !own.has(one))) {
       const port = await localPortOf(wanted);

@@ -3,8 +3,10 @@ import { OperatingError, timeoutSignal, unlessAborted } from '@flotilla/base';
 import { enableCompose } from '@flotilla/compose';
 import {
   type FollowedState,
+  type Goal,
   type Project,
   type ProjectState,
+  type ServiceState,
   applyProject,
   exitCodeOf,
   followState,
@@ -19,6 +21,8 @@ import { remove, orphansOf } from './down.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
 import { reportPorts, warnOfTakenPorts } from './ps.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
+import { stopAndReport } from './stop.ts';
+import { reportDanglingVolumes } from './volumes.ts';
 import { watchProject } from './watch.ts';
 
 /** A flag that begins with `--no-` is false. */
@@ -28,6 +32,7 @@ export interface UpFlags extends LogFormatFlags {
   readonly quietBuild?: boolean;
   readonly deps?: boolean;
   readonly forceRecreate?: boolean;
+  readonly renewAnonVolumes?: boolean;
   readonly recreate?: boolean;
   readonly removeOrphans?: boolean;
   readonly scale?: readonly string[];
@@ -57,6 +62,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
       throw error;
     }
     await reportPorts(session, followed.current());
+    await reportDanglingVolumes(session);
     return 0;
   }
 
@@ -77,7 +83,8 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
     for (const { name, code } of exits.filter((exit) => exit.hasRun && !reported.has(exit.name)))
       reportService(session, name, `exited with code ${code}`);
     for (const { name } of exits) reported.add(name);
-    return !flags.watch && (exits.length === names.length || exits.some(stops));
+    const stopped = names.filter((name) => isStoppedSince(state.get(name), goals.get(name)));
+    return !flags.watch && (exits.length + stopped.length === names.length || exits.some(stops));
   });
   // A service that has exited is no reason to leave the others; one that can't start is.
   const started = awaitServices(session, goals, { followed, toleratesExits: true }).then(async () => {
@@ -91,13 +98,19 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   const exits = exitsIn(followed.current());
   if (exits.length < names.length) {
     if (session.signal.aborted) session.report('Stopping; press Ctrl-C again to leave at once');
-    await remove(session, names, followed);
+    await stopAndReport(session, names, followed);
   }
   await logs.drained();
   if (session.signal.aborted) return interrupted;
   // As in Compose, a service's own exit code counts only if a flag says so. One that never ran is a failure of `up`.
   if (flags.exitCodeFrom === undefined) return exits.find(stops)?.code ?? Number(exits.some(({ hasRun }) => !hasRun));
   return exits.find(({ name }) => name === flags.exitCodeFrom)?.code ?? 137;
+}
+
+/** Whether another command has stopped the service after this one wrote it. */
+function isStoppedSince(service: ServiceState | undefined, goal: Goal | undefined): boolean {
+  const { phase, observedGeneration = 0 } = service?.object.status ?? {};
+  return phase === 'Stopped' && observedGeneration > (goal?.written.metadata.generation ?? 0);
 }
 
 interface Exit {
@@ -174,10 +187,14 @@ async function start(session: Session, project: Project, { flags, images, follow
   if (flags.removeOrphans) await remove(session, orphans, followed);
   else if (orphans.length > 0)
     report(`warning: found orphan services (${orphans.join(', ')}): --remove-orphans removes them`);
-  const recreate = flags.forceRecreate ? 'all' : flags.recreate === false ? 'none' : 'changed';
+  const renewsVolumes = flags.renewAnonVolumes === true;
+  // As in Docker Compose, the flags force only the services that were named, and not their dependencies.
+  const named = session.services.length > 0 && !given ? session.services : Object.keys(project.services);
+  const forced = flags.forceRecreate || renewsVolumes ? named : [];
+  const recreates = flags.recreate !== false;
   const before = followed.current();
   if (session.isLocal) await warnOfTakenPorts(session, translation.services, before);
-  const stored = await applyProject(session, translation, { project, imageIds, recreate });
+  const stored = await applyProject(session, translation, { project, imageIds, recreates, forced, renewsVolumes });
   await pruneFiles(session);
   const until = flags.wait ? 'healthy' : 'started';
   return {

@@ -5,13 +5,14 @@ import { join, posix, relative, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { OperatingError, messageOf, sleep, systemClock } from '@flotilla/base';
-import { type FollowedState, type Project, type WatchRule, restartService } from '@flotilla/compose/project';
+import { type FollowedState, type Project, type ServiceState, type WatchRule } from '@flotilla/compose/project';
 import { parseIgnoreRules } from '@flotilla/oci/build';
 import { watch } from 'chokidar';
 import { pack } from 'tar-stream';
 import { explainsItself } from '../terminal/failure-text.ts';
 import { runInPod, runningPods, wrapped } from './exec.ts';
-import { type Session, awaitServices, reportService } from './session.ts';
+import { type Session, reportService } from './session.ts';
+import { restartAndWait } from './stop.ts';
 
 export interface WatchOptions {
   readonly project: Project;
@@ -119,16 +120,28 @@ async function react(
   const { project, followed, name, batch } = options;
   const has = (action: WatchRule['action']): boolean => batch.some((trigger) => trigger.action === action);
   const service = followed.current().get(name);
-  // A restarted container starts from its image, so the files have to get there by a build.
   const { build, develop } = project.services[name] ?? {};
   const restarts = has('restart') || has('sync+restart');
-  const losesFiles = restarts && develop?.watch?.some(({ action }) => action.startsWith('sync'));
+  const syncs = develop?.watch?.some(({ action }) => action.startsWith('sync')) === true;
+  // If a restarted container starts from its image, the files have to get there by a build.
+  const losesFiles = restarts && syncs && !canSyncAndRestart(service);
   if (build && (has('rebuild') || losesFiles)) return options.rebuild(name, { forceRecreate: restarts });
-  if (service && restarts) {
-    const written = await restartService(session, service.object);
-    return awaitServices(session, new Map([[name, { written, until: 'started' }]]), { followed });
-  }
-  for (const trigger of batch.filter(({ action }) => action !== 'rebuild')) {
+  if (losesFiles) session.report(`warning: service ${name} has no build, and restarts without the changed files`);
+  else await syncFiles(session, { name, service, triggers: batch.filter(({ action }) => action.startsWith('sync')) });
+  if (service && restarts) await restartAndWait(session, new Map([[name, service]]), followed);
+}
+
+/** Files can be copied only into a running container, and only the sandbox runtime keeps them when it restarts. */
+function canSyncAndRestart(service: ServiceState | undefined): boolean {
+  const ids = runningPods(service).map(({ status }) => status?.containerStatuses?.[0]?.containerID ?? '');
+  return ids.length > 0 && ids.every((id) => id.startsWith('sandbox://'));
+}
+
+async function syncFiles(
+  session: Session,
+  { name, service, triggers }: { name: string; service: ServiceState | undefined; triggers: readonly Trigger[] },
+): Promise<void> {
+  for (const trigger of triggers) {
     const pods = runningPods(service);
     if (pods.length === 0)
       throw new OperatingError('COMPOSE_NOT_UP', `service ${name} is not running: nothing is synced`);

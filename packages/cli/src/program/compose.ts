@@ -9,6 +9,7 @@ import type { LogsFlags } from '../compose/logs.ts';
 import type { PsFlags } from '../compose/ps.ts';
 import type { Session } from '../compose/session.ts';
 import type { UpFlags } from '../compose/up.ts';
+import type { VolumesFlags } from '../compose/volumes.ts';
 import { type ClusterChoice, chooseKubeconfig, chooseNode } from '../commands/choose-cluster.ts';
 import { withChoice } from './cluster-flags.ts';
 import type { ImageFlags } from '../commands/image.ts';
@@ -55,8 +56,6 @@ const withLogFormat = (command: Command): Command =>
 /** The commands of Compose that people miss most → what to do instead. */
 const missingCommands = {
   run: 'use `exec`, or give the task a service with a profile, and run `up --exit-code-from TASK TASK`',
-  stop: '`down [SERVICE…]` stops services, and keeps their named volumes',
-  start: '`up -d [SERVICE…]` starts services',
   pull: '`up` pulls missing images; for newer ones, run `up --pull always`',
   push: 'run `flotilla image push` for each of `compose config --images`',
 };
@@ -114,7 +113,9 @@ function addLifecycleCommands(group: Command, { inSession, images }: Actions): v
     new Option(flags, description).conflicts(['detach', 'wait']);
   const up = group
     .command('up [services...]')
-    .description('build missing images, start or update the services, and print their logs; Ctrl-C stops them')
+    .description(
+      'build missing images, start or update the services, and print their logs; Ctrl-C stops them, and removes nothing',
+    )
     .option('-d, --detach', 'return when the services have started')
     .option('--wait', 'return when the services are healthy')
     .option('--wait-timeout <seconds>', 'with --wait, fail after this time', positive)
@@ -123,8 +124,17 @@ function addLifecycleCommands(group: Command, { inSession, images }: Actions): v
     .option('--quiet-build', "don't print the progress of builds")
     .addOption(new Option('--pull <policy>', 'when to pull images').choices(['always', 'missing', 'never']))
     .option('--no-deps', "don't start the services' dependencies")
-    .option('--force-recreate', 'replace the replicas even if nothing has changed')
-    .addOption(new Option('--no-recreate', 'leave existing services as they are').conflicts('forceRecreate'))
+    .option('--force-recreate', 'recreate the replicas even if nothing has changed; their volumes stay')
+    .option(
+      '-V, --renew-anon-volumes',
+      'recreate the replicas with new anonymous volumes; the old ones are left dangling',
+    )
+    .addOption(
+      new Option('--no-recreate', 'leave existing services as they are').conflicts([
+        'forceRecreate',
+        'renewAnonVolumes',
+      ]),
+    )
     .option('--remove-orphans', 'remove services that are not in the file')
     .option('--scale <service=replicas>', 'override the number of replicas; may be repeated', gather)
     .addOption(foregroundOnly('-w, --watch', 'sync or rebuild when files change, as develop.watch says'))
@@ -140,19 +150,33 @@ function addLifecycleCommands(group: Command, { inSession, images }: Actions): v
 
   const down = group
     .command('down [services...]')
-    .description('stop and remove the services; named volumes stay')
-    .option('-v, --volumes', 'also delete the named volumes and their data')
+    .description('stop and remove the services; volumes stay, but the next `up` uses only the named ones')
+    .option('-v, --volumes', "also delete the named volumes and the services' anonymous volumes, with their data")
     .option('--remove-orphans', 'also remove services that are not in the file');
   withCluster(down).action((services: string[], flags: DownFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('../compose/down.ts')).down(session, flags)),
   );
 
+  const stop = group
+    .command('stop [services...]')
+    .description('stop the services, dependents first, and keep their volumes and files');
+  withCluster(stop).action((services: string[], flags: ClusterFlags) =>
+    inSession(services, flags, async (session) => (await import('../compose/stop.ts')).stop(session)),
+  );
+
+  const start = group
+    .command('start [services...]')
+    .description('start stopped services and their dependencies; changes to the file need `up`');
+  withCluster(start).action((services: string[], flags: ClusterFlags) =>
+    inSession(services, flags, async (session) => (await import('../compose/stop.ts')).start(session)),
+  );
+
   const restart = group
     .command('restart [services...]')
-    .description("replace the services' replicas with new ones; changes to the file need `up`")
+    .description('restart the services, and keep their volumes and files; changes to the file need `up`')
     .option('--no-deps', "don't restart the services that depend on them with restart: true");
   withCluster(restart).action((services: string[], flags: { deps: boolean } & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../compose/down.ts')).restart(session, flags)),
+    inSession(services, flags, async (session) => (await import('../compose/stop.ts')).restart(session, flags)),
   );
 
   const watch = group
@@ -171,13 +195,22 @@ function addInspectionCommands(group: Command, { inSession }: Actions): void {
   const ps = group
     .command('ps [services...]')
     .description('list the replicas')
-    .option('-a, --all', 'include those that have exited')
+    .option('-a, --all', 'include those that have exited or are stopped')
     .option('-q, --quiet', "print only the pods' names")
     .option('--services', "print only the services' names")
     .option('--status <status>', 'only created, running, restarting, removing or exited; may be repeated', gather)
     .addOption(new Option('--format <format>', 'output format').choices(['table', 'json']).default('table'));
   withCluster(ps).action((services: string[], flags: PsFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('../compose/ps.ts')).ps(session, flags)),
+  );
+
+  const volumes = group
+    .command('volumes')
+    .description("list the project's named and anonymous volumes")
+    .option('-q, --quiet', "print only the claims' names")
+    .addOption(new Option('--prune', 'delete the dangling anonymous volumes, with their data').conflicts('quiet'));
+  withCluster(volumes).action((flags: VolumesFlags & ClusterFlags) =>
+    inSession([], flags, async (session) => (await import('../compose/volumes.ts')).volumes(session, flags)),
   );
 
   const logs = group

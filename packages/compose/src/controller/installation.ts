@@ -18,6 +18,9 @@ const written = [
   ['networking.k8s.io', 'networkpolicies'],
 ] as const;
 
+/** The controller creates the claims of anonymous volumes, and can neither change nor delete one. */
+const claims = ['', 'persistentvolumeclaims'] as const;
+
 const reads = ['get', 'list', 'watch'];
 
 /** The controller's ClusterRole. It can't read Secrets, and can't change a StackService's spec. */
@@ -25,6 +28,7 @@ export const controllerRules: readonly rbacV1.PolicyRule[] = [
   { verbs: ['list', 'watch'], apiGroups: [group], resources: [plural] },
   { verbs: ['update'], apiGroups: [group], resources: [`${plural}/status`] },
   { verbs: ['list', 'watch'], apiGroups: [''], resources: ['events', 'nodes', 'pods'] },
+  { verbs: ['get', 'create'], apiGroups: [claims[0]], resources: [claims[1]] },
   ...written.map(([name, resource]) => ({
     verbs: [...reads, 'create', 'update', 'delete'],
     apiGroups: [name],
@@ -58,7 +62,7 @@ export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unkn
           "oldObject == null || request.?subResource.orValue('') == 'status' || object.spec != oldObject.spec",
       },
     ],
-    validations: written.map(([name, resource]) => ({
+    validations: [...written, claims].map(([name, resource]) => ({
       expression: `authorizer.group('${name}').resource('${resource}').namespace(request.namespace).check('create').allowed()`,
       message: `a StackService makes ${resource}, which this user may not create in this namespace`,
       reason: 'Forbidden',

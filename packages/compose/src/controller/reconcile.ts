@@ -5,7 +5,15 @@
  *   twice from a stale view, and a rolled-back spec never comes back.
  * - It writes only in the StackService's namespace, and only objects that it has created for this StackService.
  */
-import { type KubeObject, controllerOf, controllerReference, deepEqual, isTerminating } from '@flotilla/api';
+import {
+  type KubeObject,
+  type PersistentVolumeClaim,
+  controllerOf,
+  controllerReference,
+  deepEqual,
+  isTerminating,
+  persistentVolumeClaims,
+} from '@flotilla/api';
 import {
   type ApiClient,
   type Informer,
@@ -21,6 +29,7 @@ import { type Clock, isRecord, messageOf } from '@flotilla/base';
 import { type Plan, planOf } from '../plan/plan.ts';
 import { advance, rolloutOf } from '../plan/rollout.ts';
 import type { LocalHost } from '../plan/subject.ts';
+import type { Workload } from '../plan/workloads.ts';
 import { shortHash } from '../stack-service/names.ts';
 import { type StackService, type StackServiceStatus, stackServices } from '../stack-service/stack-service.ts';
 import { type Caches, observe, ownedBy } from './caches.ts';
@@ -75,12 +84,16 @@ async function writeStatus(
 }
 
 /** @returns why an object was rejected. The objects after it are then left as they are. */
-async function writeObjects(writer: Writer, { objects, kept }: Plan): Promise<string | undefined> {
+async function writeObjects(writer: Writer, { objects, kept, claims }: Plan): Promise<string | undefined> {
   const { client, caches, service, signal } = writer;
   for (const informer of Object.values(caches.owned) as readonly Informer<KubeObject>[]) {
     const present = new Map(ownedBy(informer, service).map((object) => [object.metadata.name, object]));
     for (const wanted of objects.filter(({ kind }) => kind === informer.type.kind)) {
-      const rejection = await writeObject(writer, informer, { wanted, present: present.get(wanted.metadata.name) });
+      const rejection = await writeObject(writer, informer, {
+        wanted,
+        present: present.get(wanted.metadata.name),
+        claims,
+      });
       if (rejection !== undefined) return rejection;
       present.delete(wanted.metadata.name);
     }
@@ -95,10 +108,15 @@ async function writeObjects(writer: Writer, { objects, kept }: Plan): Promise<st
 }
 
 async function writeObject(
-  { client, service, signal }: Writer,
+  writer: Writer,
   informer: Informer<KubeObject>,
-  { wanted, present }: { readonly wanted: KubeObject; readonly present: KubeObject | undefined },
+  {
+    wanted,
+    present,
+    claims,
+  }: Pick<Plan, 'claims'> & { readonly wanted: KubeObject; readonly present: KubeObject | undefined },
 ): Promise<string | undefined> {
+  const { client, service, signal } = writer;
   const hash = shortHash(JSON.stringify(wanted), 10);
   if (present?.metadata.annotations?.[planAnnotation] === hash && replicasOf(present) === replicasOf(wanted))
     return undefined;
@@ -110,6 +128,7 @@ async function writeObject(
     ownerReferences: [{ ...controllerReference(service), blockOwnerDeletion: undefined }],
   };
   try {
+    for (const claim of claims) if (mountsClaim(wanted, claim)) await ensureClaim(writer, claim);
     const written = await (!present
       ? resource.create({ ...wanted, metadata }, { signal })
       : resource.update({ ...(wanted.kind === 'Job' ? resized(present, wanted) : wanted), metadata }, { signal }));
@@ -123,6 +142,20 @@ async function writeObject(
     if (owner?.kind === service.kind && owner.name === service.metadata.name) throw error;
     return `${wanted.kind} ${metadata.name} exists, and is not part of this service`;
   }
+}
+
+function mountsClaim(object: KubeObject, { metadata }: PersistentVolumeClaim): boolean {
+  const volumes = isWorkload(object) ? object.spec.template.spec?.volumes : undefined;
+  return volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === metadata.name) === true;
+}
+
+function isWorkload(object: KubeObject): object is Workload {
+  return 'template' in specOf(object);
+}
+
+async function ensureClaim({ client, signal }: Writer, claim: PersistentVolumeClaim): Promise<void> {
+  const resource = client.resource(persistentVolumeClaims);
+  if (!(await unlessNotFound(resource.get(claim.metadata, { signal })))) await resource.create(claim, { signal });
 }
 
 function specOf(object: KubeObject): Readonly<Record<string, unknown>> {

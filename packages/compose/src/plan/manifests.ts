@@ -48,7 +48,11 @@ export function manifestsOf(services: readonly StackService[]): Manifests {
 function lossesOf({ spec }: Subject, unnamed: readonly string[]): readonly string[] {
   const { task, dependsOn = [] } = spec;
   const filled = (task.mounts ?? []).filter(isFilled).map(({ target }) => target);
+  const anonymous = (task.mounts ?? [])
+    .filter(({ type, source }) => type === 'volume' && !source)
+    .map(({ target }) => target);
   const losses = [
+    anonymous.length > 0 && `its anonymous volumes end with their pod (${anonymous.join(', ')}); give them names`,
     dependsOn.length > 0 && `it starts without waiting for ${dependsOn.map(({ service }) => service).join(', ')}`,
     spec.update?.failureAction === 'rollback' && 'a failed update is not rolled back',
     spec.mode === 'global-job' && 'Kubernetes has no global job, so its workload is left out',

@@ -54,7 +54,8 @@ export function hostPortsOf({ namespace, name, spec }: Subject): readonly Publis
   });
 }
 
-export function networkObjects(subject: Subject): readonly (Service | NetworkPolicy)[] {
+/** @param annotations those of the headless Service */
+export function networkObjects(subject: Subject, annotations: StringMap = {}): readonly (Service | NetworkPolicy)[] {
   const { task, ports = [] } = subject.spec;
   const everywhere = ports.filter((port) => !isOnHost(port));
   const fixed = everywhere.filter(({ published }) => published !== undefined);
@@ -68,7 +69,7 @@ export function networkObjects(subject: Subject): readonly (Service | NetworkPol
     ...(task.networkMode === 'host' ? [] : [policyOf(subject)]),
     // It comes first, or a client could look up a replica's address in between.
     ...(hasVirtualIp(subject) ? [virtualIpService(subject)] : []),
-    headlessService(subject),
+    headlessService(subject, annotations),
     ...(fixed.length > 0
       ? [portService(subject, publishedSuffix, { ...balancer, ports: fixed.map(servicePort) })]
       : []),
@@ -97,13 +98,13 @@ function aliasesOf({ name, spec: { task } }: Subject): readonly { alias: string;
   );
 }
 
-export function headlessService(subject: Subject): Service {
+export function headlessService(subject: Subject, annotations: StringMap = {}): Service {
   const aliases = aliasesOf(subject).flatMap(({ alias, network }) => [
     ...(hasVirtualIp(subject) ? [] : [`${alias}.${network}`]),
     `tasks.${alias}.${network}`,
     `${alias}.${ownNetworkOf(subject)}`,
   ]);
-  return namedService(subject, { suffix: '', aliases, spec: { clusterIP: 'None' } });
+  return namedService(subject, { suffix: '', aliases, annotations, spec: { clusterIP: 'None' } });
 }
 
 function virtualIpService(subject: Subject): Service {

@@ -12,17 +12,29 @@ interface PlacementContext {
   /** Selects the service's pods. */
   readonly selector: StringMap;
   readonly hasManagers: boolean;
+  readonly preferredNodes: readonly string[];
 }
 
-export function placementFields(placement: Placement, { selector, hasManagers }: PlacementContext): Partial<PodSpec> {
+export function placementFields(placement: Placement, context: PlacementContext): Partial<PodSpec> {
+  const { selector, hasManagers, preferredNodes } = context;
   const term = nodeTerm(placement, hasManagers);
+  const preferences = preferredNodes.map((name) => ({
+    weight: 100,
+    preference: { matchFields: [{ key: 'metadata.name', operator: 'In', values: [name] }] },
+  }));
+  const hasNodeAffinity = term !== undefined || preferences.length > 0;
   const labelSelector = { matchLabels: selector };
   const isAlone = placement.maxReplicasPerNode === 1;
   const spreadKeys = (placement.spread ?? []).flatMap((descriptor) => labelOf(descriptor) ?? []);
   return {
-    ...((term !== undefined || isAlone) && {
+    ...((hasNodeAffinity || isAlone) && {
       affinity: {
-        nodeAffinity: term && { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [term] } },
+        ...(hasNodeAffinity && {
+          nodeAffinity: {
+            requiredDuringSchedulingIgnoredDuringExecution: term && { nodeSelectorTerms: [term] },
+            preferredDuringSchedulingIgnoredDuringExecution: preferences.length > 0 ? preferences : undefined,
+          },
+        }),
         ...(isAlone && {
           podAntiAffinity: {
             requiredDuringSchedulingIgnoredDuringExecution: [{ labelSelector, topologyKey: hostnameLabel }],

@@ -1,12 +1,14 @@
 /** The plan of a service: the objects that its current spec needs, and its status. */
-import { type KubeObject, type Service, isTerminating } from '@flotilla/api';
+import { type KubeObject, type PersistentVolumeClaim, type Service, isTerminating } from '@flotilla/api';
 import type { StackServiceStatus } from '../stack-service/stack-service.ts';
 import { networkObjects, publishedPorts, publishedSuffix } from './network.ts';
 import { revisionOf } from './pod-template.ts';
 import { replacementOf } from './replacement.ts';
 import { type Census, censusOf } from './replicas.ts';
+import { anonymousClaims, keptLayersAnnotation } from './retention.ts';
 import { type Observed, completionMs, obstacleOf, paceOf, rolloutOf, subjectOf } from './rollout.ts';
 import { type Subject, ends } from './subject.ts';
+import { replicaSlots } from './workloads.ts';
 
 export interface PlanInput extends Observed {
   /** The service's own. */
@@ -19,6 +21,8 @@ export interface Plan {
   readonly objects: readonly KubeObject[];
   /** These stay as they are. All other objects of the service are to be deleted. */
   readonly kept: readonly KubeObject[];
+  /** Each is created, unless it exists, before a workload that mounts it is written. */
+  readonly claims: readonly PersistentVolumeClaim[];
   readonly status: StackServiceStatus;
   /** The time at which the plan changes although no object has. */
   readonly expiresAtMs: number;
@@ -37,18 +41,34 @@ export function planOf(input: PlanInput): Plan {
     return {
       objects: [],
       kept: [],
+      claims: [],
       status: { ...common, phase: 'Waiting', ...obstacle, replicas },
       expiresAtMs: Infinity,
     };
   }
   const subject = subjectOf(input, rollout.currentSpec);
+  const keptLayers = keptLayersAnnotation(subject, replicaSlots(subject));
+  const running = input.pods.filter(
+    (pod) => !isTerminating(pod) && pod.status?.containerStatuses?.[0]?.state?.running,
+  ).length;
+  if (subject.spec.stopped) {
+    // The published ports are given up once the last pod has ended.
+    const ports = input.pods.length > 0 ? subject.spec.ports : [];
+    const replicas = { desired: 0, running, ready: 0, completed: 0 };
+    return {
+      objects: networkObjects({ ...subject, spec: { ...subject.spec, ports } }, keptLayers),
+      kept: [],
+      claims: [],
+      status: { ...common, phase: 'Stopped', ...obstacle, replicas },
+      expiresAtMs: Infinity,
+    };
+  }
   const census = censusOf(subject, input);
   const pace = paceOf(census, rollout);
   const { wanted, kept } = replacementOf(subject, { census, pace }, input);
   const replicas = {
     desired: census.desired ?? 0,
-    running: input.pods.filter((pod) => !isTerminating(pod) && pod.status?.containerStatuses?.[0]?.state?.running)
-      .length,
+    running,
     ready: census.replicas.filter(({ state }) => state === 'ready').length,
     completed: census.completed,
   };
@@ -56,8 +76,9 @@ export function planOf(input: PlanInput): Plan {
     .map(({ state, atMs }) => atMs + (state === 'ready' ? (pace.policy.delaySeconds ?? 0) * 1000 : 0))
     .filter((atMs) => atMs > nowMs);
   return {
-    objects: [...networkObjects(subject), ...wanted],
+    objects: [...networkObjects(subject, keptLayers), ...wanted],
     kept,
+    claims: anonymousClaims(subject),
     status: {
       ...common,
       ...(obstacle ?? phaseOf(subject, census, input)),

@@ -11,10 +11,11 @@ import {
   labelProblems,
   withoutExpansion,
 } from '@flotilla/api';
-import { networkLabel, revisionLabel, shortHash } from '../stack-service/names.ts';
+import { networkLabel, revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';
 import type { FileMount, Mount, Resources, Task } from '../stack-service/stack-service.ts';
 import { hostPortsOf, isOnHost, networksOf, searchedNetworks } from './network.ts';
 import { placementFields } from './placement.ts';
+import { imageOnlyTargets, replicaMounts, retentionAnnotations, retentionOf } from './retention.ts';
 import { type Subject, ends, isGlobal, isJob, selectorOf } from './subject.ts';
 
 /** A replica that drains serves this much longer, until every proxy has stopped sending it connections. */
@@ -25,12 +26,24 @@ export function revisionOf(subject: Subject): string {
   const { spec } = subject;
   const { labels = {}, forceUpdate = 0, restart } = spec.task;
   const workload = [isGlobal(spec), isJob(spec), ends(spec), restart?.condition, restart?.maxAttempts];
-  return shortHash(JSON.stringify([unlabeledTemplate(subject), sorted(labels), forceUpdate, workload]), 8);
+  const retention = retentionOf(spec);
+  const retained = retention ? [retention.containerId, retention.volumesId, imageOnlyTargets(subject)] : [];
+  return shortHash(JSON.stringify([unlabeledTemplate(subject), sorted(labels), forceUpdate, workload, ...retained]), 8);
 }
 
-export function podTemplateOf(subject: Subject): PodTemplateSpec {
-  const { metadata, spec } = unlabeledTemplate(subject);
-  return { metadata: { ...metadata, labels: { ...metadata?.labels, [revisionLabel]: revisionOf(subject) } }, spec };
+/** @param slot the replica, for a workload that runs only one */
+export function podTemplateOf(subject: Subject, slot?: string): PodTemplateSpec {
+  const task = { ...subject.spec.task, mounts: replicaMounts(subject, slot) };
+  const { metadata, spec } = unlabeledTemplate({ ...subject, spec: { ...subject.spec, task } });
+  const labels = {
+    ...metadata?.labels,
+    [revisionLabel]: revisionOf(subject),
+    ...(slot !== undefined && { [slotLabel]: slot }),
+  };
+  return {
+    metadata: { labels, annotations: { ...metadata?.annotations, ...retentionAnnotations(subject, slot) } },
+    spec,
+  };
 }
 
 function unlabeledTemplate(subject: Subject): PodTemplateSpec {
@@ -59,7 +72,11 @@ function unlabeledTemplate(subject: Subject): PodTemplateSpec {
       // Programs read DB_PORT as a number, and a container of Docker's has no credentials.
       enableServiceLinks: false,
       automountServiceAccountToken: false,
-      ...placementFields(task.placement ?? {}, { selector, hasManagers: subject.cluster.hasManagers }),
+      ...placementFields(task.placement ?? {}, {
+        selector,
+        hasManagers: subject.cluster.hasManagers,
+        preferredNodes: task.retention?.nodes ?? [],
+      }),
     },
   };
 }

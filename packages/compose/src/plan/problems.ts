@@ -5,8 +5,8 @@ import { networksOf } from './network.ts';
 import { placementProblems } from './placement.ts';
 import { ends, isGlobal } from './subject.ts';
 
-/** Each of them is a Job. */
-const endingReplicasMax = 500;
+/** Each of them may be a workload of its own. */
+const slotsMax = 500;
 /** They all stand in one search domain, and musl ignores a search line of more than 255 characters. */
 const networkNamesMaxLength = 108;
 
@@ -42,11 +42,11 @@ export function problemsOf(spec: StackServiceSpec): readonly string[] {
       'the test of a health check must be NONE, or CMD or CMD-SHELL and a command',
     networkNames.join().length > networkNamesMaxLength &&
       `the names of a service's networks may have ${networkNamesMaxLength} characters in all`,
-    ends(spec) &&
+    (ends(spec) || task.retention !== undefined) &&
       !isGlobal(spec) &&
       spec.mode !== 'replicated-job' &&
-      replicas > endingReplicasMax &&
-      `a service that does not always restart may have ${endingReplicasMax} replicas at most`,
+      replicas > slotsMax &&
+      `a service of Compose, or one that does not always restart, may have ${slotsMax} replicas at most`,
   ];
   return problems.filter((problem) => problem !== false);
 }

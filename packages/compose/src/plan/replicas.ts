@@ -1,5 +1,13 @@
 /** The state of a service's replicas, from its pods and workloads. */
-import { type Event, type Job, type Pod, isFinished, isTerminating, secondsToBecomeHealthy } from '@flotilla/api';
+import {
+  type Event,
+  type Job,
+  type Pod,
+  isFinished,
+  isTerminating,
+  missingImageVolumes,
+  secondsToBecomeHealthy,
+} from '@flotilla/api';
 import { revisionLabel } from '../stack-service/names.ts';
 import type { Task } from '../stack-service/stack-service.ts';
 import { revisionOf, usesImageHealthcheck } from './pod-template.ts';
@@ -40,7 +48,7 @@ export interface Sightings {
 }
 
 /** Waiting reasons that are normal on the way to running. */
-const startingReasons = ['ContainerCreating', 'PodInitializing'];
+const startingReasons = ['ContainerCreating', 'PodInitializing', missingImageVolumes.reason];
 /** Only the node knows the timings of an image's HEALTHCHECK. */
 const imageHealthcheckSeconds = 300;
 /** A pod that is still there this long after its grace period is on a node that does not answer. */

@@ -21,7 +21,8 @@ import type {
 import { revisionOf } from './pod-template.ts';
 import { problemsOf } from './problems.ts';
 import { type Census, type Sightings, censusOf } from './replicas.ts';
-import { type ClusterFacts, type Subject, ends, isJob } from './subject.ts';
+import { nextVolumeRecord } from './retention.ts';
+import { type ClusterFacts, type Subject, type VolumeRecord, ends, isJob } from './subject.ts';
 import type { Pace } from './workloads.ts';
 
 export interface Observed extends Sightings {
@@ -33,7 +34,8 @@ export interface Observed extends Sightings {
   readonly writeFailure?: string | undefined;
 }
 
-export type Rollout = Pick<StackServiceStatus, 'acceptedGeneration' | 'currentSpec' | 'previousSpec' | 'update'>;
+export type Rollout = Pick<StackServiceStatus, 'acceptedGeneration' | 'currentSpec' | 'previousSpec' | 'update'> &
+  VolumeRecord;
 
 /** Why the newest spec is not the current one. */
 export interface Obstacle {
@@ -41,13 +43,13 @@ export interface Obstacle {
   readonly message: string;
 }
 
-export function subjectOf({ service: { metadata }, cluster }: Observed, spec: StackServiceSpec): Subject {
-  return { namespace: metadata.namespace, name: metadata.name, spec, cluster };
+export function subjectOf({ service: { metadata, status = {} }, cluster }: Observed, spec: StackServiceSpec): Subject {
+  return { namespace: metadata.namespace, name: metadata.name, spec, cluster, volumes: status };
 }
 
 export function rolloutOf({ status = {} }: StackService): Rollout {
-  const { acceptedGeneration, currentSpec, previousSpec, update } = status;
-  return { acceptedGeneration, currentSpec, previousSpec, update };
+  const { acceptedGeneration, currentSpec, previousSpec, update, imageVolumes, anonymousVolumes } = status;
+  return { acceptedGeneration, currentSpec, previousSpec, update, imageVolumes, anonymousVolumes };
 }
 
 /** The next state; at most one step. */
@@ -55,7 +57,8 @@ export function advance(observed: Observed): Rollout {
   const { service } = observed;
   const rollout = rolloutOf(service);
   const isNew = rollout.acceptedGeneration !== service.metadata.generation;
-  return isNew && !obstacleOf(observed) ? accept(observed, rollout) : monitor(observed, rollout);
+  const step = isNew && !obstacleOf(observed) ? accept(observed, rollout) : monitor(observed, rollout);
+  return { ...step, ...nextVolumeRecord(observed, { ...rollout, ...step }) };
 }
 
 export function obstacleOf(observed: Observed): Obstacle | undefined {
@@ -63,8 +66,12 @@ export function obstacleOf(observed: Observed): Obstacle | undefined {
   if (acceptedGeneration === metadata.generation) return undefined;
   const problems = problemsOf(spec);
   if (problems.length > 0) return { phase: 'Failed', message: problems.join('; ') };
-  const starts = !currentSpec || currentSpec.replicas === 0 || replacesReplicas(observed, currentSpec);
-  if (!starts || spec.replicas === 0) return undefined;
+  const starts =
+    !currentSpec ||
+    currentSpec.replicas === 0 ||
+    currentSpec.stopped === true ||
+    replacesReplicas(observed, currentSpec);
+  if (!starts || spec.replicas === 0 || spec.stopped) return undefined;
   const obstacles = (spec.dependsOn ?? []).flatMap(
     (one) => dependencyObstacle(one, observed.sibling(one.service)) ?? [],
   );
@@ -84,6 +91,8 @@ function dependencyObstacle(
   if (!other) return optional ? undefined : waiting;
   const { phase, message, observedGeneration } = other.status ?? {};
   if (observedGeneration !== other.metadata.generation) return waiting;
+  // `compose restart` restarts a service although the user has stopped one of its dependencies.
+  if (phase === 'Stopped') return undefined;
   if (phase === 'Failed') return failed(`has failed: ${message}`);
   if (condition === 'started') return phase === 'Waiting' || phase === 'Starting' ? waiting : undefined;
   if (condition === 'completed') {
@@ -107,6 +116,8 @@ function accept(observed: Observed, { currentSpec, previousSpec, update }: Rollo
   const isUnproven =
     update?.state === 'paused' || (update?.state === 'updating' && !hasConverged(observed, currentSpec));
   const previous = isUnproven ? previousSpec : currentSpec;
+  // No replica runs before or after, so there is nothing to roll, and nothing to roll back to.
+  if (spec.stopped || currentSpec.stopped) return { ...accepted, previousSpec: previous, update: undefined };
   if (!replacesReplicas(observed, currentSpec)) {
     return { ...accepted, previousSpec: previous, update: update?.completedAt === undefined ? update : undefined };
   }
@@ -176,11 +187,18 @@ export function completionMs(census: Census, rollout: Rollout): number {
   return ready.reduce((latest, { atMs }) => Math.max(latest, monitorMs && atMs + 1000 + monitorMs), 0);
 }
 
+function isRestart({ currentSpec, previousSpec }: Rollout): boolean {
+  const [now, before] = [currentSpec?.task, previousSpec?.task];
+  if (!now?.retention || !before?.retention) return false;
+  return now.retention.containerId === before.retention.containerId && now.forceUpdate !== before.forceUpdate;
+}
+
 export function paceOf(census: Census, rollout: Rollout): Pace {
   const { update } = rollout;
   const broken = { ...census, replicas: census.replicas.filter(({ state }) => state !== 'ready') };
   return {
-    policy: policyOf(rollout),
+    // A restarted replica needs its writable layer, which is free only when all old pods have ended.
+    policy: isRestart(rollout) ? { ...policyOf(rollout), parallelism: 0, order: 'stop-first' } : policyOf(rollout),
     isPaused: update?.state === 'paused' || update?.state === 'rollback_paused',
     tolerated: isUnderWay(update) ? failuresOf(broken, update).length : 0,
   };

@@ -1,14 +1,18 @@
 /** The input of all plans: one spec of one service, and the few facts of the cluster that shape its objects. */
 import type { KubeObject, Node, StringMap } from '@flotilla/api';
 import { serviceLabel } from '../stack-service/names.ts';
-import type { StackServiceSpec } from '../stack-service/stack-service.ts';
+import type { StackServiceSpec, StackServiceStatus } from '../stack-service/stack-service.ts';
 
 export interface Subject {
   readonly namespace: string | undefined;
   readonly name: string;
   readonly spec: StackServiceSpec;
   readonly cluster: ClusterFacts;
+  /** Default: no anonymous volume has a claim. */
+  readonly volumes?: VolumeRecord;
 }
+
+export type VolumeRecord = Pick<StackServiceStatus, 'imageVolumes' | 'anonymousVolumes'>;
 
 export interface ClusterFacts {
   readonly nodes: readonly Node[];

@@ -1,6 +1,7 @@
 /**
  * The workloads of a service. One that always restarts is a Deployment or a DaemonSet. One that ends is a Job for each replica, so that
- * scaling leaves the others alone; a Job can't be changed, so its name has a hash of what it runs.
+ * scaling leaves the others alone; a Job can't be changed, so its name has a hash of what it runs. Replicas with anonymous
+ * volumes differ in their claims, so each of them that always restarts is a Deployment of its own, which is named and replaced like a Job.
  */
 import { type DaemonSet, type Deployment, type Job, type Node, isTerminating, termMatcher } from '@flotilla/api';
 import { revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';
@@ -8,7 +9,8 @@ import type { UpdatePolicy } from '../stack-service/stack-service.ts';
 import { hostPortsOf } from './network.ts';
 import { nodeTerm } from './placement.ts';
 import { podTemplateOf, revisionOf } from './pod-template.ts';
-import { type Subject, ends, isGlobal, metadataOf, selectorOf } from './subject.ts';
+import { anonymousTargets, numberedSlots } from './retention.ts';
+import { type Subject, ends, isGlobal, isJob, metadataOf, selectorOf } from './subject.ts';
 
 export type Workload = Deployment | DaemonSet | Job;
 
@@ -22,32 +24,67 @@ export interface Pace {
 
 const unlimited = 2 ** 31 - 1;
 
+/** Whether each replica has a workload of its own. `replacementOf` then rolls them. */
+export function hasWorkloadPerReplica(subject: Subject): boolean {
+  const { spec } = subject;
+  return ends(spec) ? !isJob(spec) : !isGlobal(spec) && anonymousTargets(subject).length > 0;
+}
+
+/** Returns the replicas' slots, or undefined if one workload runs all replicas. */
+export function replicaSlots(subject: Subject): readonly string[] | undefined {
+  if (!hasWorkloadPerReplica(subject)) return undefined;
+  return isGlobal(subject.spec) ? eligibleNodes(subject).map(nodeSlot) : numberedSlots(subject.spec);
+}
+
+const nodeSlot = ({ metadata }: Node): string => shortHash(metadata.name, 6);
+
 export function workloadsOf(subject: Subject, pace: Pace): readonly Workload[] {
   const { spec } = subject;
-  if (!ends(spec)) return [isGlobal(spec) ? daemonSetOf(subject, pace) : deploymentOf(subject, pace)];
+  if (!ends(spec)) {
+    if (isGlobal(spec)) return [daemonSetOf(subject, pace)];
+    return replicaSlots(subject)?.map((slot) => replicaDeployment(subject, slot)) ?? [deploymentOf(subject, pace)];
+  }
   const { replicas = 1, maxConcurrent = replicas } = spec;
-  const template = podTemplateOf(subject);
-  const revision = revisionOf(subject);
   const job = (slot: string, counts: Partial<Job['spec']>, nodeSelector?: Record<string, string>): Job => {
-    const metadata = workloadMetadata(subject, revision, `-${slot}-${revision}`);
-    const pod = {
-      metadata: { ...template.metadata, labels: { ...template.metadata?.labels, [slotLabel]: slot } },
-      spec: template.spec && { ...template.spec, nodeSelector },
-    };
+    const template = podTemplateOf(subject, slot);
+    const pod = { metadata: template.metadata, spec: template.spec && { ...template.spec, nodeSelector } };
     return {
       apiVersion: 'batch/v1',
       kind: 'Job',
-      metadata: { ...metadata, labels: { ...metadata.labels, [slotLabel]: slot } },
+      metadata: slotMetadata(subject, slot),
       spec: { ...counts, ...retriesOf(subject, pod) },
     };
   };
   if (isGlobal(spec)) {
-    return eligibleNodes(subject).map(({ metadata: { name, labels } }) =>
-      job(shortHash(name, 6), {}, { 'kubernetes.io/hostname': labels?.['kubernetes.io/hostname'] ?? name }),
-    );
+    return eligibleNodes(subject).map((node) => {
+      const { name, labels } = node.metadata;
+      return job(nodeSlot(node), {}, { 'kubernetes.io/hostname': labels?.['kubernetes.io/hostname'] ?? name });
+    });
   }
-  if (spec.mode !== 'replicated-job') return Array.from({ length: replicas }, (_, index) => job(String(index + 1), {}));
+  if (spec.mode !== 'replicated-job') return numberedSlots(spec).map((slot) => job(slot, {}));
   return replicas === 0 ? [] : [job(`x${replicas}`, { completions: replicas, parallelism: maxConcurrent })];
+}
+
+function replicaDeployment(subject: Subject, slot: string): Deployment {
+  const metadata = slotMetadata(subject, slot);
+  return {
+    apiVersion: 'apps/v1',
+    kind: 'Deployment',
+    metadata,
+    spec: {
+      selector: { matchLabels: metadata.labels },
+      template: podTemplateOf(subject, slot),
+      replicas: 1,
+      strategy: { type: 'Recreate' },
+      progressDeadlineSeconds: unlimited,
+    },
+  };
+}
+
+function slotMetadata(subject: Subject, slot: string): Workload['metadata'] {
+  const revision = revisionOf(subject);
+  const metadata = workloadMetadata(subject, revision, `-${slot}-${revision}`);
+  return { ...metadata, labels: { ...metadata.labels, [slotLabel]: slot } };
 }
 
 function eligibleNodes({ spec, cluster }: Subject): readonly Node[] {
@@ -125,8 +162,9 @@ function commonSpec(subject: Subject, { policy }: Pace) {
 }
 
 export function batchesOf(subject: Subject, { policy: { parallelism = 1, order } }: Pace, replicas: number) {
-  // A new replica can't get a host port that the old one holds.
-  const startsFirst = order === 'start-first' && hostPortsOf(subject).length === 0;
+  // A new replica can't get a host port that the old one holds, and must not write to its anonymous volumes at the same time.
+  const startsFirst =
+    order === 'start-first' && hostPortsOf(subject).length === 0 && anonymousTargets(subject).length === 0;
   return { batch: parallelism === 0 ? Math.max(1, replicas) : parallelism, startsFirst };
 }
 

@@ -1,5 +1,6 @@
 /** The client's side of the add-on: it loads compose files, translates them to objects, and writes those to a cluster. */
-export { applyProject, pruneFiles, removeServices, removeVolumes, restartService } from './cluster/apply.ts';
+export { applyProject, pruneFiles } from './cluster/apply.ts';
+export { hasExited, removeServices, restartServices, stopServices } from './cluster/lifecycle.ts';
 export { type Goal, exitCodeOf, progressOf } from './cluster/progress.ts';
 export {
   type FollowedState,
@@ -9,6 +10,13 @@ export {
   followState,
   readState,
 } from './cluster/project-state.ts';
+export {
+  type ProjectVolume,
+  attachedAnonymousClaims,
+  listVolumes,
+  namedClaims,
+  removeVolumes,
+} from './cluster/volumes.ts';
 export { loadProject } from './loader/load.ts';
 export {
   type Project,

@@ -13,6 +13,7 @@ const bytes = { type: 'integer', minimum: 0 };
 const portNumber = { type: 'integer', minimum: 1, maximum: 65_535 };
 const absolutePath = { type: 'string', pattern: '^/' };
 const objectName = { type: 'string', pattern: '^[a-z]([-a-z0-9]*[a-z0-9])?$', maxLength: nameMaxLength };
+const retentionId = { type: 'string', pattern: '^[a-z0-9]{1,20}$' };
 const textMap = { type: 'object', additionalProperties: text };
 const oneOf = (...values: readonly string[]): Schema => ({ type: 'string', enum: values });
 const listOf = (items: Schema): Schema => ({ type: 'array', items });
@@ -101,6 +102,11 @@ const task = objectOf<types.Task>(
       maxReplicasPerNode: { ...count, maximum: 1 },
     }),
     forceUpdate: bytes,
+    retention: objectOf<types.Retention>(
+      { containerId: retentionId, volumesId: retentionId, nodes: listOf(text) },
+      'containerId',
+      'volumesId',
+    ),
   },
   'image',
 );
@@ -138,6 +144,7 @@ const spec = objectOf<StackServiceSpec>(
     task,
     mode: oneOf('replicated', 'global', 'replicated-job', 'global-job'),
     replicas: count,
+    stopped: flag,
     maxConcurrent: count,
     ports,
     endpointMode: oneOf('vip', 'dnsrr'),
@@ -160,6 +167,10 @@ const status = objectOf<StackServiceStatus>({
   update: objectOf<types.UpdateStatus>({ state: text, message: text, startedAt: text, completedAt: text }),
   currentSpec: spec,
   previousSpec: spec,
+  imageVolumes: listOf(text),
+  anonymousVolumes: listOf(
+    objectOf<types.AnonymousVolume>({ volumesId: text, slot: text, target: text, claim: text, isNamed: flag }),
+  ),
 });
 
 const { group, version, kind, plural } = stackServices;

@@ -7,8 +7,14 @@ export const serviceLabel = 'compose.flotilla.dev/service';
 /** On pods and workloads: a hash of what they run. */
 export const revisionLabel = 'compose.flotilla.dev/revision';
 
-/** On Jobs and their pods: the replica that they are. */
+/** On a workload that runs a single replica, and on its pods and claims: the replica that it is. */
 export const slotLabel = 'compose.flotilla.dev/slot';
+
+/** On the claims of anonymous volumes, with the value `true`. */
+export const anonymousVolumeLabel = 'compose.flotilla.dev/anonymous';
+
+/** On the claim of an anonymous volume: where its replica mounts it. */
+export const targetAnnotation = 'compose.flotilla.dev/target';
 
 /** On the pods that are attached to the network. */
 export function networkLabel(network: string): string {

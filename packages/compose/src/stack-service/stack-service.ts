@@ -29,6 +29,8 @@ export interface StackServiceSpec {
   readonly mode?: 'replicated' | 'global' | 'replicated-job' | 'global-job' | undefined;
   /** Default: 1. For `replicated-job`, the number of completions. */
   readonly replicas?: number | undefined;
+  /** A stopped service has no pods and publishes no ports. Its replicas keep what `task.retention` says. */
+  readonly stopped?: boolean | undefined;
   /** For `replicated-job`. Default: `replicas`. */
   readonly maxConcurrent?: number | undefined;
   readonly ports?: readonly PublishedPort[] | undefined;
@@ -93,12 +95,24 @@ export interface Task {
   readonly placement?: Placement | undefined;
   /** Any change replaces the replicas, runs a job again, or retries an update that was rolled back. */
   readonly forceUpdate?: number | undefined;
+  /** Makes a replica's data outlive its pod, as in Compose. Default, and always for jobs: it ends with the pod, as with a task of Swarm. */
+  readonly retention?: Retention | undefined;
+}
+
+/** The IDs are the writer's choice: up to 20 lowercase letters and digits. */
+export interface Retention {
+  /** While it stays the same, a replica keeps its writable layer, if the node's runtime can. */
+  readonly containerId: string;
+  /** While it stays the same, a replica keeps its anonymous volumes, among them those for the image's VOLUME directories. */
+  readonly volumesId: string;
+  /** The nodes that have the writable layers. New pods prefer them. */
+  readonly nodes?: readonly string[] | undefined;
 }
 
 export interface Mount {
   /** `shm_size` is a `tmpfs` at `/dev/shm`. */
   readonly type: 'volume' | 'bind' | 'tmpfs';
-  /** `volume`: a PersistentVolumeClaim; without one, a volume that lasts as long as the replica. `bind`: an absolute path on the node. */
+  /** `volume`: a PersistentVolumeClaim; without one, an anonymous volume (see `Task.retention`). `bind`: an absolute path on the node. */
   readonly source?: string | undefined;
   readonly target: string;
   readonly readOnly?: boolean | undefined;
@@ -212,6 +226,20 @@ export interface StackServiceStatus {
   readonly currentSpec?: StackServiceSpec | undefined;
   /** The spec that ran before it. */
   readonly previousSpec?: StackServiceSpec | undefined;
+  /** The VOLUME directories that nodes have found in the service's images. */
+  readonly imageVolumes?: readonly string[] | undefined;
+  readonly anonymousVolumes?: readonly AnonymousVolume[] | undefined;
+}
+
+/** The claim that one replica has at one target. */
+export interface AnonymousVolume {
+  readonly volumesId: string;
+  /** The replica's number, or `node` for all replicas of a global service. */
+  readonly slot: string;
+  readonly target: string;
+  readonly claim: string;
+  /** Whether the claim is that of a named volume, which an earlier task had at this target. */
+  readonly isNamed?: boolean | undefined;
 }
 
 /**
@@ -219,10 +247,11 @@ export interface StackServiceStatus {
  * - `Starting`: not all replicas of the current task run.
  * - `Running`: all run, and not all are healthy yet. `Unhealthy`: one has failed its health check.
  * - `Ready`: all run and are healthy, or have no health check.
+ * - `Stopped`: the spec says so. Its pods may still be terminating.
  * - `Completed`: all have exited with 0.
  * - `Failed`: it won't run without a change: a replica has failed for good, a dependency has, or the cluster rejects the workload.
  */
-export type Phase = 'Waiting' | 'Starting' | 'Running' | 'Unhealthy' | 'Ready' | 'Completed' | 'Failed';
+export type Phase = 'Waiting' | 'Starting' | 'Running' | 'Unhealthy' | 'Ready' | 'Stopped' | 'Completed' | 'Failed';
 
 export interface ReplicaCounts {
   readonly desired: number;

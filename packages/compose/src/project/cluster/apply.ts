@@ -1,16 +1,15 @@
-/** Writes a project to a cluster, and removes it. Only objects with the project's label are ever deleted. */
+/** Writes a project to a cluster. Only objects with the project's label are ever deleted. */
 import { mkdirSync } from 'node:fs';
-import { isDeepStrictEqual } from 'node:util';
 import { type KubeObject, configMaps, isTerminating, namespaces, persistentVolumeClaims, secrets } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
 import { type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
-import { claimNameOf, contentKey } from '../translation/storage.ts';
+import { contentKey } from '../translation/storage.ts';
 import type { Translation } from '../translation/translate.ts';
-import { isStuck } from './progress.ts';
-import { type FollowedState, type Site, readState } from './project-state.ts';
+import { type ProjectState, type Site, readState } from './project-state.ts';
+import { checkDataOutlivesPods, replacesReplicas, specAfterUp } from './recreation.ts';
 
 const types: Readonly<Record<External['kind'], ResourceType>> = {
   PersistentVolumeClaim: persistentVolumeClaims,
@@ -28,17 +27,22 @@ export interface ApplyOptions {
   readonly project: Project;
   /** Keyed by service. */
   readonly imageIds: ReadonlyMap<string, string>;
-  /** The services to replace. `changed` includes those that have ended or are stuck, and those whose update failed. */
-  readonly recreate: 'changed' | 'all' | 'none';
+  /** Whether services whose definition or image has changed are recreated. */
+  readonly recreates: boolean;
+  /** The services that are recreated even if nothing has changed. */
+  readonly forced: readonly string[];
+  /** Whether services that are recreated get new anonymous volumes. */
+  readonly renewsVolumes: boolean;
 }
 
 /** @returns the StackServices as they are stored, by their names in the file */
 export async function applyProject(
   site: Site,
   translation: Translation,
-  { project, imageIds, recreate }: ApplyOptions,
+  options: ApplyOptions,
 ): Promise<ReadonlyMap<string, StackService>> {
   const { api, namespace } = site;
+  const services = nextServices(translation, await readState(site), options);
   const createIfAbsent = async (type: ResourceType, object: KubeObject): Promise<void> => {
     const resource = api.resource(type);
     let found = await unlessNotFound(resource.get(object.metadata));
@@ -62,47 +66,45 @@ export async function applyProject(
   for (const directory of translation.directories) mkdirSync(directory, { recursive: true });
   for (const object of translation.objects) await createIfAbsent(types[object.kind as External['kind']], object);
 
-  const state = await readState(site);
   const stored = new Map<string, StackService>();
+  for (const [name, service] of services) stored.set(name, await writeService(site, service));
+  return stored;
+}
+
+/** Returns the StackServices to write. @throws OperatingError `COMPOSE_DATA_AT_RISK` */
+function nextServices(
+  translation: Translation,
+  state: ProjectState,
+  options: ApplyOptions,
+): ReadonlyMap<string, StackService> {
+  const { project, imageIds, recreates, forced, renewsVolumes } = options;
+  const services = new Map<string, StackService>();
   const replaced = new Set<string>();
   for (const [name, wanted] of translation.services) {
-    const old = state.get(name)?.object;
+    const present = state.get(name);
     const imageId = imageIds.get(name);
     const task: Task = {
       ...wanted.spec.task,
       ...(imageId && { labels: { ...wanted.spec.task.labels, [imageIdAnnotation]: imageId } }),
-      forceUpdate: old?.spec.task.forceUpdate ?? 0,
     };
     const dependencies = Object.entries(project.services[name]?.depends_on ?? {});
-    const isForced = recreate === 'all' || dependencies.some(([other, { restart }]) => restart && replaced.has(other));
-    const isSame = isDeepStrictEqual(task, old?.spec.task);
-    const runsAgain = old && isSame && (isForced || needsAnotherRun(old) || isStuck(state.get(name)));
-    if (old && (runsAgain || !isSame)) replaced.add(name);
-    const object = { ...wanted, spec: { ...wanted.spec, task: runsAgain ? forced(task) : task } };
-    stored.set(name, old && recreate === 'none' ? old : await write(site, object));
+    const spec = specAfterUp({ ...wanted.spec, task }, present, {
+      recreate: forced.includes(name) ? 'always' : recreates ? 'changed' : 'never',
+      renewsVolumes,
+      followsDependency: dependencies.some(([other, { restart }]) => restart && replaced.has(other)),
+    });
+    if (present && replacesReplicas(spec, present)) {
+      if (!(renewsVolumes && forced.includes(name))) checkDataOutlivesPods(name, present);
+      replaced.add(name);
+    }
+    services.set(name, { ...wanted, spec });
   }
-  return stored;
+  return services;
 }
 
-function needsAnotherRun({ status = {}, spec }: StackService): boolean {
-  const hasEnded = status.phase === 'Completed' || status.phase === 'Failed';
-  const isRolledBack =
-    status.update?.state.startsWith('rollback') && !isDeepStrictEqual(status.currentSpec?.task, spec.task);
-  return hasEnded || status.update?.state === 'paused' || isRolledBack === true;
-}
-
-const forced = (task: Task): Task => ({ ...task, forceUpdate: (task.forceUpdate ?? 0) + 1 });
-
-function write({ api }: Site, object: StackService): Promise<StackService> {
+export function writeService({ api }: Site, object: StackService): Promise<StackService> {
   const patch = { type: 'application/apply-patch+yaml', body: object, force: true } as const;
   return api.resource(stackServices).patch(object.metadata, patch);
-}
-
-/** Replaces the replicas of a service with new ones of the same task. */
-export function restartService(site: Site, { apiVersion, kind, metadata, spec }: StackService): Promise<StackService> {
-  const { name, namespace, labels, annotations } = metadata;
-  const object = { apiVersion, kind, metadata: { name, namespace, labels, annotations } };
-  return write(site, { ...object, spec: { ...spec, task: forced(spec.task) } });
 }
 
 async function checkExternal({ api, namespace }: Site, { kind, name }: External): Promise<void> {
@@ -130,42 +132,4 @@ export async function pruneFiles(site: Site): Promise<void> {
       if (!isUsed) await unlessNotFound(resource.delete(metadata));
     }
   }
-}
-
-/** Removes services, each after those that depend on it, and waits until their pods are gone. */
-export async function removeServices(
-  { api }: Site,
-  names: readonly string[],
-  { followed, onRemoved }: { followed: FollowedState; onRemoved: (name: string) => void },
-): Promise<void> {
-  const all = [...followed.current()].filter(([name]) => names.includes(name));
-  const removals = new Map<string, Promise<void>>();
-  async function remove(name: string, { metadata }: StackService): Promise<void> {
-    // Lets the loop below fill `removals` first.
-    await Promise.resolve();
-    const dependents = all.filter(([, { object }]) =>
-      object.spec.dependsOn?.some((one) => one.service === metadata.name),
-    );
-    await Promise.all(dependents.flatMap(([other]) => removals.get(other) ?? []));
-    await unlessNotFound(api.resource(stackServices).delete(metadata, { propagationPolicy: 'Background' }));
-    await followed.until((state) => !state.has(name) && !followed.hasPods(metadata.name));
-    onRemoved(name);
-  }
-  for (const [name, { object }] of all) removals.set(name, remove(name, object));
-  await Promise.all(removals.values());
-}
-
-/** Deletes the project's named volumes, but none that is external or that a service still uses. @returns those that it has deleted */
-export async function removeVolumes(site: Site, project: Project): Promise<readonly string[]> {
-  const resource = site.api.resource(persistentVolumeClaims);
-  const { items } = await resource.list({ namespace: site.namespace, labelSelector: projectLabel });
-  const mounts = [...(await readState(site)).values()].flatMap(({ object }) => object.spec.task.mounts ?? []);
-  const removed: string[] = [];
-  for (const [key, { external }] of Object.entries(project.volumes)) {
-    const claim = items.find(({ metadata }) => metadata.name === claimNameOf(project, key));
-    if (external || !claim || mounts.some(({ source }) => source === claim.metadata.name)) continue;
-    await unlessNotFound(resource.delete(claim.metadata));
-    removed.push(key);
-  }
-  return removed;
 }

@@ -38,6 +38,8 @@ export function progressOf(state: ProjectState, name: string, { written, until }
       return { outcome: 'failed', text: described };
     case 'Completed':
       return { outcome: 'done', text: 'Exited' };
+    case 'Stopped':
+      return { outcome: 'done', text: 'Stopped' };
     case 'Ready':
       return { outcome: 'done', text: hasHealthcheck(service.object) ? 'Healthy' : 'Started' };
     case 'Running':

@@ -3,14 +3,14 @@ import { EventEmitter, once } from 'node:events';
 import { type Pod, pods } from '@flotilla/api';
 import { type ApiClient, createInformer, unlessNotFound } from '@flotilla/api-client';
 import type { TaskGroup } from '@flotilla/base';
-import { serviceLabel } from '../../stack-service/names.ts';
+import { serviceLabel, slotLabel } from '../../stack-service/names.ts';
 import { type StackService, stackServices } from '../../stack-service/stack-service.ts';
 import { projectLabel } from '../translation/context.ts';
 import { nameAnnotation } from '../translation/service.ts';
 
 export interface ServiceState {
   readonly object: StackService;
-  /** Oldest first. */
+  /** In the order of their slots, and then oldest first. */
   readonly pods: readonly Pod[];
 }
 
@@ -24,8 +24,9 @@ export interface Site {
 }
 
 function stateOf(objects: readonly StackService[], allPods: readonly Pod[]): ProjectState {
-  const age = ({ metadata }: Pod): string => `${metadata.creationTimestamp} ${metadata.name}`;
-  const sorted = allPods.toSorted((a, b) => (age(a) < age(b) ? -1 : 1));
+  const rank = ({ metadata }: Pod): string =>
+    `${metadata.labels?.[slotLabel]?.padStart(6)} ${metadata.creationTimestamp} ${metadata.name}`;
+  const sorted = allPods.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
   return new Map(
     objects.map((object) => {
       const { name, annotations } = object.metadata;

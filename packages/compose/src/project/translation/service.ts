@@ -1,6 +1,5 @@
 /** One service of a project as a StackService. */
 import { isIP } from 'node:net';
-import { relative } from 'node:path';
 import { isLoopbackAddress } from '@flotilla/base';
 import { objectNameOf } from '../../stack-service/names.ts';
 import {
@@ -63,11 +62,9 @@ export function stackServiceOf(name: string, service: Service, context: Context)
   };
   const { deploy = {} } = service;
   const task = taskOf(subject);
-  for (const { action, path } of service.develop?.watch ?? []) {
-    if (!service.build && (action === 'rebuild' || action === 'sync+restart'))
-      subject.warn('develop.watch', `${action} brings no files into a service without a build`);
-    else if (action === 'sync+restart' && relative(service.build?.context ?? '', path).startsWith('..'))
-      subject.warn('develop.watch', `${action} rebuilds, and ${path} is not in the build context: mount it instead`);
+  for (const { action } of service.develop?.watch ?? []) {
+    if (!service.build && action === 'rebuild')
+      subject.warn('develop.watch', 'rebuild brings no files into a service without a build');
   }
   const dependsOn = Object.entries(service.depends_on ?? {})
     .filter(([other]) => other in project.services)

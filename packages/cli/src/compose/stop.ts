@@ -1,0 +1,71 @@
+/** `flotilla compose stop`, `start` and `restart`. They act on the services as they were last written: changes to the file need `up`. */
+import { OperatingError, unlessAborted } from '@flotilla/base';
+import {
+  type FollowedState,
+  type ServiceState,
+  followState,
+  hasExited,
+  inDependencyOrder,
+  readState,
+  restartServices,
+  selectServices,
+  stopServices,
+} from '@flotilla/compose/project';
+import { reportPorts, warnOfTakenPorts } from './ps.ts';
+import { type Session, awaitServices, reportService } from './session.ts';
+
+export async function stop(session: Session): Promise<void> {
+  const { services } = selectServices(session.project, session.services, { dependencies: false });
+  if ((await readState(session)).size === 0) return;
+  const followed = await followState(session, session.group);
+  await unlessAborted(stopAndReport(session, Object.keys(services), followed), session.signal);
+}
+
+export function stopAndReport(session: Session, names: readonly string[], followed: FollowedState): Promise<void> {
+  return stopServices(session, names, { followed, onProgress: (name, text) => reportService(session, name, text) });
+}
+
+/** Starts the services that are stopped or have exited, and those that they depend on. */
+export async function start(session: Session): Promise<void> {
+  const state = await readState(session);
+  const project = selectServices(session.project, session.services, { dependencies: true });
+  const existing = inDependencyOrder(project).flatMap(([name]) => {
+    const service = state.get(name);
+    return service ? [[name, service] as const] : [];
+  });
+  const absent = session.services.find((name) => !state.has(name));
+  if (existing.length === 0 || absent !== undefined) {
+    const problem = absent === undefined ? 'there is no service to start' : `service ${absent} has not been created`;
+    throw new OperatingError('COMPOSE_NOT_UP', `${problem}: run \`compose up\``);
+  }
+  const ended = new Map(existing.filter(([, service]) => service.object.spec.stopped === true || hasExited(service)));
+  const objects = new Map([...ended].map(([name, { object }]) => [name, object]));
+  if (session.isLocal) await warnOfTakenPorts(session, objects, state);
+  const followed = await followState(session, session.group);
+  await restartAndWait(session, ended, followed);
+  await reportPorts(session, followed.current());
+}
+
+export async function restart(session: Session, flags: { readonly deps: boolean }): Promise<void> {
+  const state = await readState(session);
+  const chosen = new Map<string, ServiceState>();
+  for (const [name, { depends_on: dependencies = {} }] of inDependencyOrder(session.project)) {
+    const follows = Object.entries(dependencies).some(([other, one]) => one.restart && chosen.has(other));
+    const isWanted = session.services.length === 0 || session.services.includes(name) || (flags.deps && follows);
+    const service = state.get(name);
+    if (service && isWanted) chosen.set(name, service);
+  }
+  if (chosen.size === 0)
+    throw new OperatingError('COMPOSE_NOT_UP', 'nothing to restart: `compose up` starts the services');
+  await restartAndWait(session, chosen, await followState(session, session.group));
+}
+
+export async function restartAndWait(
+  session: Session,
+  services: ReadonlyMap<string, ServiceState>,
+  followed: FollowedState,
+): Promise<void> {
+  const stored = await restartServices(session, services);
+  const goals = new Map([...stored].map(([name, written]) => [name, { written, until: 'started' }] as const));
+  await awaitServices(session, goals, { followed });
+}

@@ -1,0 +1,34 @@
+/** `flotilla compose volumes`, and the note about dangling volumes that other commands print. */
+import { type ProjectVolume, listVolumes, removeVolumes } from '@flotilla/compose/project';
+import { textTable } from '../terminal/text-table.ts';
+import type { Session } from './session.ts';
+
+export interface VolumesFlags {
+  readonly quiet?: boolean;
+  readonly prune?: boolean;
+}
+
+const isDangling = ({ anonymous, isInUse }: ProjectVolume): boolean => anonymous !== undefined && !isInUse;
+
+export async function volumes(session: Session, flags: VolumesFlags): Promise<void> {
+  if (flags.prune) return removeAndReport(session, isDangling);
+  const all = await listVolumes(session);
+  if (flags.quiet) return all.forEach(({ claim }) => session.print(claim));
+  const rows = all.map((volume) => {
+    const { claim, anonymous, isInUse, createdAt } = volume;
+    const status = isInUse ? 'in use' : isDangling(volume) ? 'dangling' : 'unused';
+    return [claim, anonymous ? `${anonymous.service}:${anonymous.target}` : '', status, createdAt];
+  });
+  session.print(textTable([['CLAIM', 'ANONYMOUS VOLUME OF', 'STATUS', 'CREATED'], ...rows]));
+}
+
+export async function removeAndReport(session: Session, isChosen: (volume: ProjectVolume) => boolean): Promise<void> {
+  for (const { claim } of await removeVolumes(session, isChosen)) session.report(` Volume ${claim}  Removed`);
+}
+
+export async function reportDanglingVolumes(session: Session): Promise<void> {
+  const count = (await listVolumes(session)).filter(isDangling).length;
+  if (count === 0) return;
+  const subject = count === 1 ? '1 anonymous volume is' : `${count} anonymous volumes are`;
+  session.report(`${subject} kept that no service will use again: see \`compose volumes\`, and its flag --prune`);
+}

@@ -1,0 +1,167 @@
+/**
+ * The data that a replica of a Compose service keeps when its pod is replaced: its anonymous volumes and its writable layer.
+ *
+ * Each anonymous volume of each replica is a claim. The status records which claim is at which target of which slot, so a recreated replica
+ * inherits by target, as in Docker Compose. A claim that leaves this record is dangling: the controller never deletes one.
+ *
+ * Only a node knows the VOLUME directories of an image. A container whose image has one that the pod does not mount is not started. The pod
+ * reports the directories, they are added to the status, and the next pod has claims for them.
+ */
+import {
+  type PersistentVolumeClaim,
+  type Pod,
+  type StringMap,
+  dockerAnnotations,
+  missingImageVolumes,
+  volumePerNodeAnnotation,
+} from '@flotilla/api';
+import { anonymousVolumeLabel, serviceLabel, shortHash, slotLabel, targetAnnotation } from '../stack-service/names.ts';
+import type {
+  AnonymousVolume,
+  Mount,
+  Retention,
+  StackService,
+  StackServiceSpec,
+  StackServiceStatus,
+} from '../stack-service/stack-service.ts';
+import { type Subject, type VolumeRecord, isGlobal, isJob } from './subject.ts';
+
+/** The replicas of a global service share one claim, which is another directory on each node. */
+const everyNodeSlot = 'node';
+
+/** Jobs are Swarm's, where each task starts afresh. */
+export function retentionOf(spec: StackServiceSpec): Retention | undefined {
+  return isJob(spec) ? undefined : spec.task.retention;
+}
+
+type VolumeSubject = Pick<Subject, 'spec' | 'volumes'>;
+
+/** Returns the VOLUME directories of the image at which the task mounts nothing. */
+export function imageOnlyTargets({ spec, volumes }: VolumeSubject): readonly string[] {
+  const { mounts = [], files = [] } = spec.task;
+  const declared = [...mounts, ...files].map(({ target }) => target);
+  return (volumes?.imageVolumes ?? []).filter((target) => !declared.includes(target));
+}
+
+const isAnonymous = ({ type, source }: Mount): boolean => type === 'volume' && !source;
+
+/** Returns the targets at which each replica has an anonymous volume that is kept. */
+export function anonymousTargets(subject: VolumeSubject): readonly string[] {
+  if (!retentionOf(subject.spec)) return [];
+  const declared = (subject.spec.task.mounts ?? []).filter(isAnonymous).map(({ target }) => target);
+  return [...declared, ...imageOnlyTargets(subject)];
+}
+
+export function numberedSlots({ replicas = 1 }: StackServiceSpec): readonly string[] {
+  return Array.from({ length: replicas }, (_, index) => String(index + 1));
+}
+
+function volumeSlots(spec: StackServiceSpec): readonly string[] {
+  return isGlobal(spec) ? [everyNodeSlot] : numberedSlots(spec);
+}
+
+interface RecordInput {
+  readonly service: Pick<StackService, 'metadata'>;
+  readonly pods: readonly Pod[];
+}
+
+/** Returns the record of the volumes that the current spec needs. It keeps the claims that the replicas already have. */
+export function nextVolumeRecord({ service, pods }: RecordInput, status: StackServiceStatus): VolumeRecord {
+  const { currentSpec: spec, previousSpec, update, anonymousVolumes: recorded = [] } = status;
+  const retention = spec && retentionOf(spec);
+  if (!retention) return { imageVolumes: status.imageVolumes, anonymousVolumes: status.anonymousVolumes };
+  const { volumesId } = retention;
+  const { name, uid, generation } = service.metadata;
+  const imageVolumes = [...new Set([...(status.imageVolumes ?? []), ...pods.flatMap(missingImageVolumes.read)])].sort();
+  const targets = anonymousTargets({ spec, volumes: { imageVolumes } });
+  const needed = volumeSlots(spec).flatMap((slot) =>
+    targets.map((target): AnonymousVolume => {
+      const place = { volumesId, slot, target };
+      const named = previousSpec && namedVolumeAt(place, previousSpec);
+      // With the generation, a replica that is removed and added again gets a new volume.
+      const hash = shortHash(JSON.stringify([uid, generation, place]), 8);
+      const fresh = named ? { claim: named, isNamed: true } : { claim: `${name}-${slot}-${hash}` };
+      return recorded.find((volume) => isAt(volume, place)) ?? { ...place, ...fresh };
+    }),
+  );
+  // Until an update has ended, old replicas may use their volumes, and a rollback needs them.
+  const isUpdating = update !== undefined && update.completedAt === undefined;
+  const anonymousVolumes = isUpdating ? [...new Set([...recorded, ...needed])] : needed;
+  return {
+    imageVolumes: imageVolumes.length > 0 ? imageVolumes : undefined,
+    anonymousVolumes: anonymousVolumes.length > 0 ? anonymousVolumes : undefined,
+  };
+}
+
+type Place = Pick<AnonymousVolume, 'volumesId' | 'slot' | 'target'>;
+
+function isAt(volume: AnonymousVolume, { volumesId, slot, target }: Place): boolean {
+  return volume.volumesId === volumesId && volume.slot === slot && volume.target === target;
+}
+
+/** Docker Compose also hands a named volume on, if its target becomes that of an anonymous one. */
+function namedVolumeAt({ volumesId, slot, target }: Place, previous: StackServiceSpec): string | undefined {
+  if (previous.task.retention?.volumesId !== volumesId || !volumeSlots(previous).includes(slot)) return undefined;
+  return previous.task.mounts?.find((one) => one.type === 'volume' && one.target === target && !one.subPath)?.source;
+}
+
+/** Returns the mounts of one replica, with a claim for each anonymous volume. */
+export function replicaMounts(subject: Subject, slot: string | undefined): readonly Mount[] {
+  const { spec, volumes } = subject;
+  const { mounts = [] } = spec.task;
+  const retention = retentionOf(spec);
+  if (!retention) return mounts;
+  const replica = { volumesId: retention.volumesId, slot: isGlobal(spec) ? everyNodeSlot : (slot ?? '') };
+  const fromImage = imageOnlyTargets(subject).map((target): Mount => ({ type: 'volume', target }));
+  return [...mounts, ...fromImage].map((mount) => {
+    const volume = volumes?.anonymousVolumes?.find((one) => isAt(one, { ...replica, target: mount.target }));
+    return isAnonymous(mount) ? { ...mount, source: volume?.claim } : mount;
+  });
+}
+
+/** Returns the claims of the recorded anonymous volumes. They have no owner, so they outlive the service. */
+export function anonymousClaims({ namespace, name, volumes }: Subject): readonly PersistentVolumeClaim[] {
+  return (volumes?.anonymousVolumes ?? [])
+    .filter(({ isNamed }) => isNamed !== true)
+    .map(({ claim, slot, target }) => ({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: {
+        namespace,
+        name: claim,
+        labels: { [serviceLabel]: name, [slotLabel]: slot, [anonymousVolumeLabel]: 'true' },
+        annotations: {
+          [targetAnnotation]: target,
+          ...(slot === everyNodeSlot && { [volumePerNodeAnnotation]: 'true' }),
+        },
+      },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    }));
+}
+
+function layerKey({ containerId }: Retention, slot: string | undefined): string {
+  return slot === undefined ? containerId : `${containerId}-${slot}`;
+}
+
+/** Returns the annotations by which a replica's pod asks the kubelet to check the image's volumes and to keep the writable layer. */
+export function retentionAnnotations(subject: Subject, slot: string | undefined): StringMap {
+  const retention = retentionOf(subject.spec);
+  if (!retention) return {};
+  return {
+    [dockerAnnotations.imageVolumes]: JSON.stringify(imageOnlyTargets(subject)),
+    [dockerAnnotations.keptLayer]: `${subject.name}/${layerKey(retention, slot)}`,
+  };
+}
+
+/**
+ * Returns the annotation of the headless Service that tells the kubelets which layers to keep.
+ * @param slots undefined if the replicas have no slots; any of them then takes any free layer on its node
+ */
+export function keptLayersAnnotation({ spec }: Subject, slots: readonly string[] | undefined): StringMap {
+  const retention = retentionOf(spec);
+  if (!retention) return {};
+  const entries = slots?.map((slot) => `${layerKey(retention, slot)}=1`) ?? [
+    `${retention.containerId}=${isGlobal(spec) ? 1 : (spec.replicas ?? 1)}`,
+  ];
+  return { [dockerAnnotations.keptLayers]: entries.join() };
+}
