@@ -16,12 +16,16 @@ import {
   testUpdates,
   testWatchRestart,
 } from './commands.ts';
+import { dataToolsMissing, testData } from './data.ts';
 import { testGuestbook } from './guestbook.ts';
 
 await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kubectl', 'busybox') }, async (t) => {
   const cluster = await startCluster(t, { isDefault: true });
   await loadBusybox(cluster);
   await t.test('a project in the background', (t) => testShop(t, cluster));
+  await t.test("a project's data is kept as Docker Compose keeps it", { skip: dataToolsMissing }, (t) =>
+    testData(t, cluster),
+  );
   if (!isFullSize) return;
 
   await t.test('up in the foreground', (t) => testAttached(t, cluster));

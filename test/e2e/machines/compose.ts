@@ -18,6 +18,8 @@ services:
     ports: ["127.0.0.1:8101:80"]
     volumes: ["./out:/out"]
   db: {<<: *common, volumes: ["data:/data"], deploy: {placement: {constraints: [node.role == worker]}}}
+  scratch: {<<: *common, volumes: [/scratch], stop_grace_period: 0s, deploy: {replicas: 2}}
+  plain: {<<: *common, stop_grace_period: 0s}
 volumes: {data: , cache: }`,
 };
 
@@ -50,11 +52,31 @@ export async function testCompose(t: Test, hosts: readonly [Host, Host, Host]): 
     ip rule add table local priority 2; ip rule delete priority 0`);
   t.equal(await pageAt(b, '127.0.0.1:8101'), 'nothing', 'not even then');
 
+  await testRetention(t, compose);
   await compose("exec db sh -c 'echo kept > /data/row'");
   await compose('down');
   await compose('up -d db');
   t.equal(await compose('exec db cat /data/row /data/link'), 'kept\nfrom the image', 'data survives down and up');
   await compose('down -v');
+  await compose('volumes --prune');
   for (const host of hosts)
     await eventually(`${host.name} has no volumes`, async () => (await host.sh(`ls ${stateDirectory}/volumes`)) === '');
+}
+
+async function testRetention(t: Test, compose: (line: string) => Promise<string>): Promise<void> {
+  const onBoth = async (script: (index: number) => string): Promise<string[]> => [
+    await compose(`exec --index 1 scratch sh -c '${script(1)}'`),
+    await compose(`exec --index 2 scratch sh -c '${script(2)}'`),
+  ];
+  await onBoth((index) => `echo ${index} > /scratch/own`);
+  await compose("exec plain sh -c 'echo edited > /in-layer'");
+  await compose('stop scratch plain');
+  await compose('start scratch plain');
+  t.equal(
+    await compose('exec plain cat /in-layer'),
+    'edited',
+    'a stopped replica returns to the machine with its files',
+  );
+  await compose('up -d --force-recreate scratch');
+  t.same(await onBoth(() => 'cat /scratch/own'), ['1', '2'], 'each recreated replica has its own anonymous volume');
 }

@@ -1,0 +1,128 @@
+/** What a Compose project keeps and loses, with a real PostgreSQL and a real Redis. */
+import { execFileSync } from 'node:child_process';
+import type { Test } from 'tap';
+import { busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
+import { type Cluster, runCommand } from '../support/cluster.ts';
+import { kubectlOutput } from '../support/objects.ts';
+import { missingTools } from '../support/tools.ts';
+import { until } from '../support/until.ts';
+import { postgresImage, postgresImageName, postgresMissing } from '../workloads/postgres.ts';
+import { programEntries } from '../workloads/program-entries.ts';
+import { loadImages, openProject } from './project.ts';
+
+/** The value of tap's `skip` for `testData`. */
+export const dataToolsMissing = postgresMissing || missingTools('newuidmap', 'redis-server');
+
+/** It stops and starts the cluster. */
+export async function testData(t: Test, cluster: Cluster): Promise<void> {
+  const entries = [...busyboxEntries(), ...programEntries('/usr/bin/redis-server'), { name: 'data/' }];
+  const config = { Env: ['PATH=/bin:/usr/bin'], WorkingDir: '/data', Volumes: { '/data': {} } };
+  await loadImages(cluster, [await postgresImage(), { name: 'redis:7', layers: [await tarOf(entries)], config }]);
+  await t.test('Redis', (t) => testRedis(t, cluster));
+  await t.test('PostgreSQL', (t) => testPostgres(t, cluster));
+}
+
+/** Returns the paths of the files with this name anywhere in the cluster's home, which also holds its state. */
+function findFiles({ directory }: Cluster, name: string): string {
+  const script = 'find "$1" -name "$2" 2>/dev/null; true';
+  return execFileSync('sh', ['-c', script, 'sh', directory, name], { encoding: 'utf8' });
+}
+
+async function testRedis(t: Test, cluster: Cluster): Promise<void> {
+  const port = await reservePort();
+  const project = openProject(cluster, 'cache');
+  project.write({
+    'compose.yaml': `
+services:
+  kv:
+    image: redis:7
+    command: [redis-server, --appendonly, "yes", --protected-mode, "no"]
+    restart: always
+    ports: ["${port}:6379"]
+  client:
+    image: redis:7
+    command: sh -c 'trap "sleep 2; echo finished > /farewell; exit" TERM; echo waiting; sleep 1000 & wait'
+    stop_grace_period: 5m
+    depends_on: [kv]`,
+  });
+  const redis = (...args: string[]) => runCommand('redis-cli', ['-p', String(port), ...args], {});
+  async function readKey(): Promise<string> {
+    await until('Redis answers', async () => (await redis('ping')).stdout === 'PONG\n');
+    return (await redis('get', 'k')).stdout;
+  }
+  const up = project.attach(t, 'up');
+  await up.untilPrinted(/\| waiting/);
+  await readKey();
+  await redis('set', 'k', 'v');
+  await project.output('exec kv sh -c', 'echo edited > /note');
+
+  await redis('shutdown');
+  await up.untilPrinted(/ready to exit[^]*Ready to accept connections/);
+  t.equal(await readKey(), 'v\n', "a restart of the process keeps the image's VOLUME");
+
+  t.equal(await up.interrupt(), 130);
+  await up.untilPrinted(/client +Stopped[^]*kv +Stopping[^]*kv +Stopped/);
+  t.match(await project.output('ps -a'), /client .* Stopped[^]*kv .* Stopped/, 'Ctrl-C stops the services');
+  await project.output('up -d');
+  t.equal(await readKey(), 'v\n', 'and keeps the volume');
+  t.equal(await project.output('exec kv cat /note'), 'edited\n', 'both keep the other files');
+  t.equal(await project.output('exec client cat /farewell'), 'finished\n', 'a service has its grace period');
+
+  t.match((await project.run('down -v')).stderr, /Volume kv-1-\w+ +Removed/);
+  await until('down -v has deleted the volume', () => findFiles(cluster, 'appendonlydir') === '');
+  await until('the other files are gone too', () => findFiles(cluster, 'farewell') === '');
+}
+
+async function testPostgres(t: Test, cluster: Cluster): Promise<void> {
+  const project = openProject(cluster, 'anon');
+  const writeFile = (zone: string): void =>
+    project.write({
+      'compose.yaml': `
+services:
+  db:
+    image: ${postgresImageName}
+    environment: {TZ: ${zone}}
+    healthcheck: {test: pg_isready, interval: 1s, timeout: 30s, start_period: 5m}
+    volumes: [/data]`,
+    });
+  const inDb = (script: string): Promise<string> => project.output('exec -T db sh -c', script);
+  const survivors = async (): Promise<string[]> => {
+    const script = `until pg_isready -q; do sleep 0.2; done
+      psql -Atc 'select * from t' 2>/dev/null; cat /data/precious /in-layer 2>/dev/null; true`;
+    return (await inDb(script)).split('\n').filter(Boolean);
+  };
+  const everything = ['row', 'anonymous', 'layer'];
+  writeFile('UTC');
+  await project.output('up --wait');
+  await inDb(`psql -c "create table t as select 'row' x" && echo anonymous > /data/precious && echo layer > /in-layer`);
+
+  await project.output('stop');
+  t.equal(await kubectlOutput(cluster, 'get', 'pods', '-n', 'anon', '-o', 'name'), '', 'stop waits for the pods');
+  await project.output('start');
+  t.same(await survivors(), everything, 'stop and start keep everything');
+
+  await project.output('restart');
+  t.same(await survivors(), everything, 'so does restart');
+
+  await cluster.stop();
+  await cluster.start();
+  const isSettled = async () =>
+    /Exited/.test(await project.output('ps -a')) || (await project.run('exec db true')).code === 0;
+  await until("the service's status is no longer that from before the restart", isSettled);
+  await project.output('up --wait');
+  t.same(await survivors(), everything, 'and so does a restart of the cluster');
+
+  writeFile('Europe/Paris');
+  await project.output('up --wait');
+  t.same(await survivors(), ['row', 'anonymous'], 'a changed variable keeps both volumes, and ends the other files');
+  await until('the old writable layer is removed', () => findFiles(cluster, 'in-layer') === '');
+
+  t.match((await project.run('up --wait --renew-anon-volumes')).stderr, /2 anonymous volumes are kept/);
+  t.same(await survivors(), [], '--renew-anon-volumes starts empty');
+  await project.output('down -v');
+  t.match(await project.output('volumes'), /^CLAIM.*\n(db-1-\w+ +db:\S*\/data +dangling .*\n){2}$/);
+  t.not(findFiles(cluster, 'precious'), '', 'neither that nor down -v deletes a dangling volume');
+  await project.output('volumes --prune');
+  await until('volumes --prune has deleted it', () => findFiles(cluster, 'precious') === '');
+}
