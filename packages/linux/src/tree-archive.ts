@@ -19,12 +19,20 @@ const maxMessageLength = 4_000;
 
 /**
  * Yields a directory as an uncompressed archive. On Linux, equal trees give equal bytes.
+ * @param subdirectory the name of a directory in `directory`, which then is the archive's root. A link to elsewhere is refused.
  * @returns what `tar` says about files that changed while they were read; empty if none did
  * @throws OperatingError `ARCHIVE_FAILED`
  */
-export async function* packTree(directory: string, signal: AbortSignal): AsyncGenerator<Buffer, string> {
+export async function* packTree(
+  directory: string,
+  signal: AbortSignal,
+  subdirectory?: string,
+): AsyncGenerator<Buffer, string> {
   const flags = isLinux ? '--format=gnu --sort=name --warning=no-file-ignored' : '';
-  const tar = startIn(directory, `exec tar --numeric-owner ${flags} -cf - .`, signal);
+  // The check comes after the `cd`, so that a pod can't swap the directory for a link in between.
+  const enter = `cd -P "./$1" 2>/dev/null && [ .. -ef "$0" ] || { echo "there is no directory $1 at its top" >&2; exit 2; };`;
+  const script = `${subdirectory === undefined ? '' : enter} exec tar --numeric-owner ${flags} -cf - .`;
+  const tar = startIn(directory, script, signal, subdirectory);
   try {
     tar.stdin.end();
     yield* tar.stdout as AsyncIterable<Buffer>;
@@ -108,10 +116,10 @@ interface Started {
   kill(): void;
 }
 
-function startIn(directory: string, script: string, signal: AbortSignal): Started {
+function startIn(directory: string, script: string, signal: AbortSignal, argument = ''): Started {
   signal.throwIfAborted();
   // `tar -C` would interpret backslashes in the path.
-  const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory];
+  const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory, argument];
   const program = hasSubordinateIds() ? 'unshare' : 'sh';
   const argv = hasSubordinateIds() ? [...newUserNamespaceArgs(), 'sh', ...shellArgs] : shellArgs;
   const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });

@@ -54,6 +54,19 @@ void t.test('a tree that was unpacked gives the same archive again', { skip }, a
   t.match(await measureTree(copy, signal), { hasFiles: true });
 });
 
+void t.test(
+  'a subdirectory can be the root of an archive, unless it is a link out of the tree',
+  { skip },
+  async (t) => {
+    const make = directories(t);
+    const [volume, inner] = [make('volume', { live: 'torn' }), make('volume/backup', { copy: 'whole' })];
+    symlinkSync(make('outside', { secret: 'kept' }), join(volume, 'link'));
+    t.ok((await buffer(packTree(volume, signal, 'backup'))).equals(await buffer(packTree(inner, signal))));
+    for (const name of ['link', '..', 'absent'])
+      await t.rejects(buffer(packTree(volume, signal, name)), `there is no directory ${name} at its top`);
+  },
+);
+
 void t.test('an archive that was cut between two files is refused', { skip }, async (t) => {
   const make = directories(t);
   const archive = await buffer(packTree(make('volume', { a: 'a', b: 'b' }), signal));

@@ -14,7 +14,7 @@ export interface VolumeAnswers {
   readonly measure: { readonly bytes: number; readonly hasFiles: boolean };
   /** The uids of the pods that may be using the claim `namespace`/`claim` on this node. */
   readonly users: { readonly podUids: readonly string[] };
-  /** Sends `directory` as a tar archive in data frames. `changes` describes the files that changed while they were read. */
+  /** Sends `directory`, or its `subdirectory`, as a tar archive in data frames. `changes` describes the files that changed while they were read. */
   readonly read: { readonly sha256: string; readonly changes: string };
   /** Takes the piece of a tar archive that begins at `offset`, for a `directory` that does not exist yet. */
   readonly write: Record<string, never>;

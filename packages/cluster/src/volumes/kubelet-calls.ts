@@ -77,13 +77,14 @@ const trailerBytes = 1024 + 10_240;
  */
 export async function* download(
   context: QuietContext,
-  { node, directory }: Copy,
+  { node, directory, subdirectory }: Copy & { readonly subdirectory?: string | undefined },
   changed: (changes: string) => void,
 ): AsyncGenerator<Buffer, void> {
   const hash = createHash('sha256');
   let end = { sha256: '', changes: '' };
   const chunks = async function* (): AsyncGenerator<Buffer, void> {
-    end = yield* stream(context, { node, operation: 'read', query: { directory } });
+    const query = { directory, ...(subdirectory !== undefined && { subdirectory }) };
+    end = yield* stream(context, { node, operation: 'read', query });
   };
   const withheld: Buffer[] = [];
   let withheldBytes = 0;

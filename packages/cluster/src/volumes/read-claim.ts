@@ -9,12 +9,13 @@ import { download } from './kubelet-calls.ts';
  * Yields an uncompressed tar archive with the owners that pods see. Equal files give equal bytes. The iteration ends normally only after
  * the kubelet has confirmed the archive's end and its checksum. Files that changed while they were read are reported as a warning.
  * @param node needed for a claim that has a directory on every node
+ * @param subdirectory a directory at the top of the volume, which is archived in its place. Its files must not change meanwhile.
  * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_TRANSFER_FAILED`
  */
 export async function* readClaim(
   context: VolumeContext,
   claim: ClaimName,
-  { node }: { readonly node?: string | undefined } = {},
+  { node, subdirectory }: { readonly node?: string | undefined; readonly subdirectory?: string | undefined } = {},
 ): AsyncGenerator<Buffer, void> {
   const volume = await getVolume(context, claim);
   const home = nodeOfVolume(volume) ?? everyNode;
@@ -23,7 +24,9 @@ export async function* readClaim(
   const found = await findVolume(await surveyNodes(context), volume, sourceNode(claim, volume, node));
   if (found.state !== 'present')
     throw unusable(claim, found.problem ?? `has no files yet: no pod has used it on node ${found.node}`);
-  yield* download(context, found, (changes) =>
-    context.report(`Warning: files of claim ${nameKey(claim)} changed while they were read:\n${changes}`),
-  );
+  yield* download(context, { ...found, subdirectory }, (changes) => {
+    if (subdirectory !== undefined)
+      throw unusable(claim, `has files in ${subdirectory} that changed while they were read`);
+    context.report(`Warning: files of claim ${nameKey(claim)} changed while they were read:\n${changes}`);
+  });
 }

@@ -28,7 +28,8 @@ const operations: { readonly [Name in keyof VolumeAnswers]: (call: VolumeCall) =
   users: async ({ usersOf, query }) => ({
     podUids: await usersOf({ namespace: query.get('namespace') ?? '', name: query.get('claim') ?? '' }),
   }),
-  read: ({ files, directory, send, signal }) => files.read(directory, send, signal),
+  read: ({ files, directory, query, send, signal }) =>
+    files.read(directory, send, signal, query.get('subdirectory') ?? undefined),
   async write({ files, directory, query, body }) {
     await files.write(directory, { offset: Number(query.get('offset')), bytes: body });
     return {};

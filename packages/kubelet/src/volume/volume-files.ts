@@ -14,7 +14,7 @@ import { type Unpacking, measureTree, packTree, removeTree, syncTree, unpackTree
 export interface VolumeFiles {
   list(): VolumeAnswers['list'];
   measure(directory: string, signal: AbortSignal): Promise<VolumeAnswers['measure']>;
-  read(directory: string, send: Send, signal: AbortSignal): Promise<VolumeAnswers['read']>;
+  read(directory: string, send: Send, signal: AbortSignal, subdirectory?: string): Promise<VolumeAnswers['read']>;
   write(directory: string, piece: { readonly offset: number; readonly bytes: Buffer }): Promise<void>;
   finish(directory: string, end: ArchiveEnd, signal: AbortSignal): Promise<VolumeAnswers['finish']>;
   remove(directory: string): Promise<void>;
@@ -122,8 +122,8 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
       ),
     }),
     measure: (directory, signal) => measureTree(existingPath(directory), signal),
-    async read(directory, send, signal) {
-      const answer = await sendArchive(existingPath(directory), send, signal);
+    async read(directory, send, signal, subdirectory) {
+      const answer = await sendArchive(existingPath(directory), send, signal, subdirectory);
       // To `tar`, a directory that is being removed has only lost some files.
       existingPath(directory);
       return answer;
@@ -173,11 +173,16 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
   };
 }
 
-async function sendArchive(path: string, send: Send, signal: AbortSignal): Promise<VolumeAnswers['read']> {
+async function sendArchive(
+  path: string,
+  send: Send,
+  signal: AbortSignal,
+  subdirectory?: string,
+): Promise<VolumeAnswers['read']> {
   const hash = createHash('sha256');
   let changes = '';
   const chunks = async function* (): AsyncGenerator<Buffer, void> {
-    changes = yield* packTree(path, signal);
+    changes = yield* packTree(path, signal, subdirectory);
   };
   for await (const chunk of chunks()) {
     hash.update(chunk);
