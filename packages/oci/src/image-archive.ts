@@ -185,6 +185,8 @@ function imagesOfIndex(
     const names = dockerNames.find(([digest]) => digest === manifest.config.digest)?.[1];
     // Many archives give only the tag, which does not identify an image.
     const isWhole = typeof annotated === 'string' && /[:/]/.test(annotated);
+    // Docker's list has no place for a reference by digest.
+    if (names?.length === 0 && isWhole && annotated.includes('@')) return { manifest, bytes, names: [annotated] };
     return { manifest, bytes, names: names ?? (isWhole ? [annotated] : []) };
   });
 }
