@@ -1,0 +1,107 @@
+/** Runs a command in a container, over the WebSocket protocol `v5.channel.k8s.io`: the first byte of a message names its channel. */
+import { once } from 'node:events';
+import { type Readable, Writable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import type { WriteStream } from 'node:tty';
+import type { Status } from '@flotilla/api';
+import { type ApiClientOptions, authorizationOf } from '@flotilla/api-client';
+import { OperatingError, messageOf, unlessAborted } from '@flotilla/base';
+import { WebSocket } from 'ws';
+
+export interface PodExecution {
+  readonly namespace: string;
+  readonly pod: string;
+  /** Default: the pod's only container. */
+  readonly container?: string;
+  readonly command: readonly string[];
+  readonly stdin?: Readable | undefined;
+  /** Gives the command a terminal whose size follows this one. */
+  readonly terminal?: WriteStream | undefined;
+  /** Called when the node has accepted the command. */
+  readonly onStart?: () => void;
+  readonly onOutput: (bytes: Buffer, stream: 'stdout' | 'stderr') => void;
+  readonly signal: AbortSignal;
+}
+
+const channels = { stdin: 0, stdout: 1, stderr: 2, status: 3, size: 4, close: 255 } as const;
+
+/**
+ * @returns the command's exit code
+ * @throws OperatingError `EXEC_FAILED` if the runtime could not run the command, and `EXEC_UNREACHABLE` if the container
+ * was not reached, the connection was lost or the signal was aborted
+ */
+export async function execInPod(
+  access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>,
+  execution: PodExecution,
+): Promise<number> {
+  const { pod, stdin, terminal, onOutput, signal } = execution;
+  const socket = connect(access, execution);
+  const send = (channel: number, bytes: Uint8Array, done?: () => void): void =>
+    socket.send(Buffer.concat([Uint8Array.of(channel), bytes]), () => done?.());
+  const sendSize = (): void =>
+    send(channels.size, Buffer.from(JSON.stringify({ Width: terminal?.columns, Height: terminal?.rows })));
+  const input = new Writable({
+    write: (bytes: Buffer, _, done) => send(channels.stdin, bytes, done),
+    final: (done) => send(channels.close, Uint8Array.of(channels.stdin), done),
+  });
+  let statusText = '';
+  socket.on('open', () => {
+    execution.onStart?.();
+    stdin?.pipe(input);
+    if (terminal) sendSize();
+    terminal?.on('resize', sendSize);
+  });
+  socket.on('message', (message: Buffer) => {
+    const bytes = message.subarray(1);
+    if (message[0] === channels.status) statusText += bytes.toString();
+    else onOutput(bytes, message[0] === channels.stdout ? 'stdout' : 'stderr');
+  });
+  socket.on('unexpected-response', (_, response) => {
+    void text(response).then(
+      (body) => socket.emit('error', new Error(parseStatus(body).message)),
+      () => socket.terminate(),
+    );
+  });
+  const failed = (code: string, message: string) => new OperatingError(code, `exec in ${pod}: ${message}`);
+  try {
+    await unlessAborted(once(socket, 'close'), signal);
+  } catch (error) {
+    throw failed('EXEC_UNREACHABLE', messageOf(error));
+  } finally {
+    terminal?.off('resize', sendSize);
+    stdin?.unpipe(input);
+    socket.on('error', () => socket.terminate()).terminate();
+  }
+  const { status, details, message } = parseStatus(statusText);
+  if (status === 'Success') return 0;
+  const code = details?.causes?.find(({ reason }) => reason === 'ExitCode')?.message;
+  if (code !== undefined) return Number(code);
+  throw message ? failed('EXEC_FAILED', message) : failed('EXEC_UNREACHABLE', 'the connection was lost');
+}
+
+function connect(
+  { server, tls, token }: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>,
+  { namespace, pod, container, command, stdin, terminal }: PodExecution,
+): WebSocket {
+  const query = new URLSearchParams({
+    stdin: String(Boolean(stdin)),
+    stdout: 'true',
+    stderr: String(!terminal),
+    tty: String(Boolean(terminal)),
+    ...(container !== undefined && { container }),
+  });
+  for (const word of command) query.append('command', word);
+  const url = new URL(`/api/v1/namespaces/${namespace}/pods/${pod}/exec?${query.toString()}`, server);
+  const pem = (value: string | Uint8Array | undefined) => value && Buffer.from(value);
+  return new WebSocket(url, 'v5.channel.k8s.io', {
+    ca: pem(tls?.ca),
+    cert: pem(tls?.cert),
+    key: pem(tls?.key),
+    ...(tls?.serverName && { servername: tls.serverName }),
+    headers: token === undefined ? {} : authorizationOf(token),
+  });
+}
+
+function parseStatus(body: string): Partial<Status> {
+  return /^\{.*\}\s*$/s.test(body) ? (JSON.parse(body) as Status) : { message: body.trim() };
+}
