@@ -47,6 +47,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'killed-up.long.test.ts',
       'local-upkeep.long.test.ts',
       'machine-access.long.test.ts',
+      'machines/backups.long.test.ts',
       'machines/cluster.test.ts',
       'machines/volumes.long.test.ts',
       'multicluster/fleet.long.test.ts',

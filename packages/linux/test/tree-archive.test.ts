@@ -63,7 +63,7 @@ void t.test(
     symlinkSync(make('outside', { secret: 'kept' }), join(volume, 'link'));
     t.ok((await buffer(packTree(volume, signal, 'backup'))).equals(await buffer(packTree(inner, signal))));
     for (const name of ['link', '..', 'absent'])
-      await t.rejects(buffer(packTree(volume, signal, name)), `there is no directory ${name} at its top`);
+      await t.rejects(buffer(packTree(volume, signal, name)), /there is no directory \S+ at its top/);
   },
 );
 

@@ -39,7 +39,7 @@ export async function backup(
   const file = resolve(named ?? `flotilla-${timeText(context.clock.wallMs()).replaceAll(':', '-')}.tar.age`);
   await maintenance.takeBackup(file, () => readPassphrase({ file: flags.passphraseFile, isNew: true }), context);
   program.screen.write(
-    `The backup is ${file}. Keep it on another machine. It does not have the data of volumes, or images.\n`,
+    `The backup is ${file}. Keep it on another machine. It does not have the data of volumes, or images: \`flotilla backup schedule\` backs those up.\n`,
   );
 }
 
@@ -68,14 +68,20 @@ export function recover(flags: RecoverFlags, program: ProgramContext): Promise<v
   });
 }
 
-function aftermath(which: string): readonly string[] {
+export function aftermath(which: string, { areOldNodesRemoved = false } = {}): readonly string[] {
   return [
     '',
     `All changes ${which} are lost, revocations included:`,
     '  - nodes that were removed, tokens that were revoked and permissions that were withdrawn since are valid again;',
     '  - nodes that joined or changed their key since are refused until they join again.',
-    "Workers keep their pods. They return by themselves if they know this server's address, and else by `flotilla join`.",
-    'The other servers are refused: run `flotilla node remove NAME` here, and `flotilla leave --force` on them before they join again.',
+    ...(areOldNodesRemoved
+      ? [
+          'The old machines are refused. One that is to serve again needs `flotilla leave --force`, and then joins like a new one.',
+        ]
+      : [
+          "Workers keep their pods. They return by themselves if they know this server's address, and else by `flotilla join`.",
+          'The other servers are refused: run `flotilla node remove NAME` here, and `flotilla leave --force` on them before they join again.',
+        ]),
   ];
 }
 

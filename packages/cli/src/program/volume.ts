@@ -1,17 +1,19 @@
 /** The subcommands and flags of `flotilla volume`. */
 import { type Command, Option } from 'commander';
 import type { ProgramContext } from '../commands/context.ts';
+import { addVolumeRestore } from './backup.ts';
 import { type KubeFlags, withKube } from './cluster-flags.ts';
 
 type NodeFlags = KubeFlags & { node?: string };
 
 const targetNodeHelp = "the node that gets the data (default: the claim's; if that is gone, one that suits its pods)";
 
-export function addVolumeCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+export function addVolumeCommands(program: Command, context: ProgramContext): void {
+  const { screen, env, signal } = context;
   const load = () => import('../commands/volume.ts');
   const group = program
     .command('volume')
-    .description('list, export, import and move the data of PersistentVolumeClaims');
+    .description('list, export, import, move and restore the data of PersistentVolumeClaims');
   withKube(group.command('list'))
     .alias('ls')
     .description('show each claim with its node, its state, its used size and its last backup')
@@ -40,6 +42,7 @@ export function addVolumeCommands(program: Command, { screen, env, signal }: Pro
     .action(async (name: string, flags: KubeFlags & { to: string }) =>
       (await load()).runMove({ ...flags, name, env, signal }),
     );
+  addVolumeRestore(group, context);
   withKube(group.command('reset <claim>'))
     .description('let a claim whose data is missing or stranded start empty; this deletes nothing')
     .option('--node <name>', targetNodeHelp)

@@ -8,7 +8,7 @@ export function renderMachines({ problems, members, nodes, lastBackupMs, process
   const time = (ms: number | undefined): string => (ms === undefined ? '-' : timeText(ms));
   const table = (heading: readonly string[], rows: readonly (readonly string[])[]): string =>
     rows.length === 0 ? '' : textTable([heading, ...rows]);
-  const backup = lastBackupMs === undefined ? 'none; `flotilla backup` on a server writes one' : timeText(lastBackupMs);
+  const backup = lastBackupMs === undefined ? 'none; see `flotilla backup --help`' : timeText(lastBackupMs);
   const tolerance = members.some(({ state }) => state === 'down')
     ? `With all servers up, ${faultTolerance(members)}`
     : faultTolerance(members).replace(/^the/, 'The');

@@ -16,8 +16,17 @@ export interface Archive {
   readonly passphrase: string;
 }
 
-/** @param members name in the archive → path of the file */
-export async function writeArchive({ file, passphrase }: Archive, members: ReadonlyMap<string, string>): Promise<void> {
+/** Name in the archive → path of the file. */
+export type Members = ReadonlyMap<string, string>;
+
+/** The members that `names` lists are unpacked into `directory`, and all others are skipped. */
+export interface Unpacking {
+  readonly directory: string;
+  readonly names: readonly string[];
+}
+
+/** Returns a plain tar stream, which throws if a file can't be read. */
+export function packMembers(members: Members): AsyncIterable<Uint8Array> {
   const tar = pack();
   const fill = async (): Promise<void> => {
     for (const [name, path] of members) {
@@ -25,21 +34,11 @@ export async function writeArchive({ file, passphrase }: Archive, members: Reado
     }
     tar.finalize();
   };
-  const encrypter = new Encrypter();
-  encrypter.setPassphrase(passphrase);
-  const encrypted = await encrypter.encrypt(webStream(tar));
   fill().catch((error: unknown) => tar.destroy(new Error(messageOf(error), { cause: error })));
-  await writeDurably(file, encrypted);
+  return tar as AsyncIterable<Uint8Array>;
 }
 
-/**
- * Unpacks the members that `names` lists into `directory`, and skips all others.
- * @throws OperatingError `WRONG_PASSPHRASE`, `BACKUP_DAMAGED`
- */
-export async function readArchive(
-  { file, passphrase }: Archive,
-  { directory, names }: { readonly directory: string; readonly names: readonly string[] },
-): Promise<void> {
+export async function unpackMembers(plain: AsyncIterable<Uint8Array>, { directory, names }: Unpacking): Promise<void> {
   const tar = extract();
   const unpack = async (): Promise<void> => {
     for await (const entry of tar) {
@@ -52,11 +51,21 @@ export async function readArchive(
       await pipeline(entry, createWriteStream(path, { mode: 0o600 }));
     }
   };
+  await Promise.all([pipeline(plain, tar), unpack()]);
+}
+
+export async function writeArchive({ file, passphrase }: Archive, members: Members): Promise<void> {
+  const encrypter = new Encrypter();
+  encrypter.setPassphrase(passphrase);
+  await writeDurably(file, await encrypter.encrypt(webStream(packMembers(members))));
+}
+
+/** @throws OperatingError `WRONG_PASSPHRASE`, `BACKUP_DAMAGED` */
+export async function readArchive({ file, passphrase }: Archive, unpacking: Unpacking): Promise<void> {
   const decrypter = new Decrypter();
   decrypter.addPassphrase(passphrase);
   try {
-    const plain = await decrypter.decrypt(webStream(createReadStream(file)));
-    await Promise.all([pipeline(plain, tar), unpack()]);
+    await unpackMembers(await decrypter.decrypt(webStream(createReadStream(file))), unpacking);
   } catch (error) {
     throw explained(file, error);
   }

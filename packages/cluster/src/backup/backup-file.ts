@@ -8,7 +8,7 @@ import { snapshotStatus } from '@flotilla/brain';
 import * as v from 'valibot';
 import type { StateDirectory } from '../state/state-directory.ts';
 import { clusterKeyFiles, writeKeyFile } from '../trust/key-files.ts';
-import { type Archive, readArchive, writeArchive } from './archive.ts';
+import { type Archive, type Members, type Unpacking, readArchive } from './archive.ts';
 
 const format = 1;
 const manifestName = 'backup.json';
@@ -23,6 +23,8 @@ const manifestSchema = v.object({
   tlsSans: v.pipe(v.array(v.string()), v.readonly()),
   /** Present if the snapshot was copied from an existing etcd, whose revisions it does not keep. */
   datastoreRevision: v.optional(v.number()),
+  /** Present in a backup in a restic repository. */
+  schedule: v.optional(v.object({ interval: v.string(), keep: v.number() })),
 });
 
 export type BackupManifest = v.InferOutput<typeof manifestSchema>;
@@ -34,42 +36,47 @@ export interface OpenedBackup extends BackupManifest {
   readonly revision: number;
 }
 
-/** @param directory a private one that has the snapshot */
-export function writeBackup(
-  archive: Archive,
-  {
-    state,
-    manifest,
-    directory,
-  }: { readonly state: StateDirectory; readonly manifest: BackupManifest; readonly directory: string },
-): Promise<void> {
+/** Writes the manifest, and returns all files of a backup. @param directory a private one that has the snapshot */
+export function gatherMembers(state: StateDirectory, manifest: BackupManifest, directory: string): Members {
   writeFileSync(join(directory, manifestName), `${JSON.stringify({ format, ...manifest }, undefined, 2)}\n`);
   const own = [manifestName, snapshotName].map((name) => [name, join(directory, name)] as const);
   const keys = keyFiles.map((name) => [`pki/${name}`, join(state.pki, name)] as const);
-  return writeArchive(archive, new Map([...own, ...keys.filter(([, path]) => existsSync(path))]));
+  return new Map([...own, ...keys.filter(([, path]) => existsSync(path))]);
 }
 
-/** @throws OperatingError `WRONG_PASSPHRASE`, `BACKUP_DAMAGED`, `BACKUP_TOO_NEW`, `SNAPSHOT_DAMAGED` */
-export async function openBackup(archive: Archive, directory: string): Promise<OpenedBackup> {
-  await readArchive(archive, {
-    directory,
-    names: [manifestName, snapshotName, ...keyFiles.map((name) => `pki/${name}`)],
-  });
+/** A backup file, or a backup in a repository. */
+interface BackupSource {
+  readonly id: string;
+  /** Names it in messages. */
+  readonly title: string;
+  unpack(unpacking: Unpacking): Promise<void>;
+}
+
+/** @throws OperatingError `WRONG_PASSPHRASE`, and what `openBackup` throws */
+export async function openBackupFile(archive: Archive, directory: string): Promise<OpenedBackup> {
+  const unpack = (unpacking: Unpacking): Promise<void> => readArchive(archive, unpacking);
+  return await openBackup({ id: await backupId(archive.file), title: archive.file, unpack }, directory);
+}
+
+/** @throws OperatingError `BACKUP_DAMAGED`, `BACKUP_TOO_NEW`, `SNAPSHOT_DAMAGED` */
+export async function openBackup(source: BackupSource, directory: string): Promise<OpenedBackup> {
+  const { id, title } = source;
+  await source.unpack({ directory, names: [manifestName, snapshotName, ...keyFiles.map((name) => `pki/${name}`)] });
   const missing = [manifestName, snapshotName, 'pki/ca.key'].find((name) => !existsSync(join(directory, name)));
   if (missing !== undefined)
-    throw new OperatingError('BACKUP_DAMAGED', `${archive.file} is not a backup of Flotilla: it has no ${missing}`);
+    throw new OperatingError('BACKUP_DAMAGED', `${title} is not a backup of Flotilla: it has no ${missing}`);
   const text = readFileSync(join(directory, manifestName), 'utf8');
   const json = v.pipe(v.string(), v.parseJson());
   if (v.safeParse(v.pipe(json, v.object({ format: v.pipe(v.number(), v.gtValue(format)) })), text).success) {
     throw new OperatingError(
       'BACKUP_TOO_NEW',
-      `${archive.file} was written by a newer Flotilla: restore it with that version`,
+      `${title} was written by a newer Flotilla: restore it with that version`,
     );
   }
   const manifest = v.safeParse(v.pipe(json, manifestSchema), text);
-  if (!manifest.success) throw new OperatingError('BACKUP_DAMAGED', `${archive.file} has an invalid ${manifestName}`);
+  if (!manifest.success) throw new OperatingError('BACKUP_DAMAGED', `${title} has an invalid ${manifestName}`);
   const { revision } = await snapshotStatus(join(directory, snapshotName));
-  return { ...manifest.output, id: await backupId(archive.file), directory, revision };
+  return { ...manifest.output, id, directory, revision };
 }
 
 export async function installKeys({ directory }: OpenedBackup, state: StateDirectory): Promise<void> {

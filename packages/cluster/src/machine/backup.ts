@@ -1,23 +1,23 @@
 /** `flotilla backup` and `flotilla snapshot`, on a server. */
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
-import { removeTree } from '@flotilla/linux';
-import type { Archive } from '../backup/archive.ts';
-import { snapshotName, writeBackup } from '../backup/backup-file.ts';
-import { snapshotOfDatastore } from '../backup/new-store.ts';
+import { OperatingError, assert, messageOf } from '@flotilla/base';
+import { type Archive, writeArchive } from '../backup/archive.ts';
+import { type ServerStore, snapshotCluster, withScratch } from '../backup/cluster-snapshot.ts';
+import { runManualBackup } from '../backup/run/run.ts';
+import { type BackupSession, withApiClient } from '../backup/run/session.ts';
 import { snapshotFile } from '../backup/snapshot-files.ts';
 import { saveSnapshot } from '../backup/snapshots.ts';
 import { openStoreClient } from '../components/admin.ts';
-import { publish } from '../components/host/reports.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
+import { publish } from '../trust/status-report.ts';
 import { openStore, withClients } from './clients.ts';
 import { type MachineContext, requireRecord } from './context.ts';
 import { readDatastore } from './datastore.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
 
+/** @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER`, `PREFLIGHT_FAILED` */
 function requireServer(state: StateDirectory): MachineRecord {
   // Without that directory, root would not help.
   if (existsSync(state.root)) refuse(privilegeProblems());
@@ -35,28 +35,38 @@ export function requireMember(state: StateDirectory): MachineRecord {
   throw new OperatingError('EXTERNAL_DATASTORE', `this cluster is stored in an existing etcd: ${advice}`);
 }
 
-/** Runs `use` with a private directory for a backup's plain content, and removes it. */
-export async function withScratch<T>(directory: string, use: (directory: string) => Promise<T>): Promise<T> {
-  await removeTree(directory);
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
-  try {
-    return await use(directory);
-  } finally {
-    await removeTree(directory);
-  }
+/** @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER` */
+async function withServerStore<T>(context: MachineContext, use: (store: ServerStore) => Promise<T>): Promise<T> {
+  const [record, datastore] = [requireServer(context.state), readDatastore(context.state)];
+  const etcd = datastore ? openStoreClient(datastore) : openStore(context, { record, first: record.address })?.etcd;
+  assert(etcd !== undefined, 'a server without a datastore has a member');
+  return await use({ etcd, isDatastore: datastore !== undefined }).finally(() => etcd.close());
 }
 
-async function withOwnMember<T>(context: MachineContext, use: (etcd: EtcdClient) => Promise<T>): Promise<T> {
-  const record = requireMember(context.state);
-  const store = openStore(context, { record, first: record.address });
-  if (!store) throw new Error('a server without a datastore has a member');
-  return await use(store.etcd).finally(() => store.etcd.close());
+/** Opens the session of a command that uses the backup repository. @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER` */
+export async function withSession<T>(context: MachineContext, use: (session: BackupSession) => Promise<T>): Promise<T> {
+  const { state } = context;
+  if (existsSync(state.root)) refuse(privilegeProblems());
+  if (!existsSync(state.machine)) {
+    const text =
+      'backups in a repository are for a cluster of `flotilla init`: run this as root on one of its servers, with its --state-dir if it has one. ' +
+      'For a local cluster, `flotilla volume export` and `flotilla volume import` save and restore a claim, and `flotilla image save` an image';
+    throw new OperatingError('NOT_A_MACHINE', text);
+  }
+  const server = requireServer(state).nodeName;
+  return await withServerStore(context, (store) => withApiClient({ ...context, ...store, server }, use));
+}
+
+/** `flotilla backup now`. @returns a sentence for each failure */
+export function backUpNow(context: MachineContext): Promise<readonly string[]> {
+  return withSession(context, runManualBackup);
 }
 
 /** @returns the file */
 export async function takeSnapshot(context: MachineContext): Promise<string> {
   const { state, clock, signal } = context;
-  return await withOwnMember(context, async (etcd) => {
+  requireMember(state);
+  return await withServerStore(context, async ({ etcd }) => {
     const file = snapshotFile(state.snapshots, clock.wallMs());
     await saveSnapshot(etcd, file, signal);
     return file;
@@ -74,20 +84,14 @@ export async function takeBackup(
   refuse(existsSync(file) ? [`${file} exists: choose another name`] : []);
   refuse(existsSync(join(file, '..')) ? [] : [`the directory of ${file} does not exist`]);
   const archive: Archive = { file, passphrase: await passphrase() };
-  const manifest = {
-    takenAt: new Date(clock.wallMs()).toISOString(),
-    settings: record.settings,
-    tlsSans: record.tlsSans,
-  };
-  await withScratch(join(state.snapshots, `backup-${process.pid}`), async (directory) => {
-    const [snapshot, datastore] = [join(directory, snapshotName), readDatastore(state)];
-    const etcd = datastore && openStoreClient(datastore);
-    const datastoreRevision = etcd && (await snapshotOfDatastore(etcd, snapshot, signal).finally(() => etcd.close()));
-    const revision = datastoreRevision ?? (await withOwnMember(context, (own) => saveSnapshot(own, snapshot, signal)));
-    report(`took a snapshot of revision ${revision}; encrypting it with the cluster's keys`);
-    await writeBackup(archive, { state, manifest: { ...manifest, datastoreRevision }, directory });
-  });
-  await withClients(context, record, ({ api }) => publish(api, 'lastBackup', manifest.takenAt, signal)).catch(
-    (error: unknown) => report(`the backup is complete, but \`flotilla status\` will not show it: ${messageOf(error)}`),
+  const takenAt = new Date(clock.wallMs()).toISOString();
+  await withScratch(join(state.snapshots, `backup-${process.pid}`), async (directory) =>
+    writeArchive(
+      archive,
+      await withServerStore(context, (store) => snapshotCluster({ ...context, ...store }, directory, { takenAt })),
+    ),
+  );
+  await withClients(context, record, ({ api }) => publish(api, 'lastBackup', takenAt, signal)).catch((error: unknown) =>
+    report(`the backup is complete, but \`flotilla status\` will not show it: ${messageOf(error)}`),
   );
 }

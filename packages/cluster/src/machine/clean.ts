@@ -40,7 +40,7 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   await removeImages(context, record);
   // The record goes last: until then the command can be repeated.
   const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
-  for (const file of files) await removeTree(file);
+  for (const file of [state.restoreProgress, ...files]) await removeTree(file);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
   for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);
 }

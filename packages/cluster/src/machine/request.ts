@@ -25,6 +25,15 @@ export interface InitRequest extends MachineFlags {
   readonly datastore?: Datastore | undefined;
   /** For `flotilla restore`. */
   readonly backup?: OpenedBackup | undefined;
+  /** Further steps of a restore. A failure undoes it. */
+  readonly restoreSteps?: RestoreSteps | undefined;
+}
+
+export interface RestoreSteps {
+  /** Runs when the store and the keys are in place, before any process starts. */
+  beforeStart?(): Promise<void>;
+  /** Runs once the API server serves, before the machine's record is complete. */
+  afterStart(): Promise<void>;
 }
 
 export interface JoinRequest extends MachineFlags {

@@ -1,8 +1,10 @@
 /** `flotilla restore`: an `init` whose cluster begins with the keys and the store of a backup. */
-import { type OpenedBackup, backupId, openBackup } from '../backup/backup-file.ts';
+import { type OpenedBackup, backupId, openBackupFile } from '../backup/backup-file.ts';
+import { withScratch } from '../backup/cluster-snapshot.ts';
 import { readMachineRecord } from '../state/machine-record.ts';
-import { withScratch } from './backup.ts';
+import { pauseBackups } from './backup-schedule.ts';
 import { restoreScratch } from './clean.ts';
+import { waitUntil } from './context.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
 import type { MachineFlags } from './request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from './set-up.ts';
@@ -35,10 +37,11 @@ export async function restoreCluster(
   const archive = { file, passphrase: await passphrase() };
   report(`decrypting ${file}`);
   return await withScratch(restoreScratch(state), async (directory) => {
-    const backup = await openBackup(archive, directory);
+    const backup = await openBackupFile(archive, directory);
     const tlsSans = [...backup.tlsSans, ...(flags.tlsSans ?? [])];
+    const restoreSteps = { afterStart: () => waitUntil(options, () => pauseBackups(options).then(() => undefined)) };
     return {
-      ...(await setUpMachine({ type: 'init', ...flags, ...backup.settings, tlsSans, backup }, options)),
+      ...(await setUpMachine({ type: 'init', ...flags, ...backup.settings, tlsSans, backup, restoreSteps }, options)),
       backup,
     };
   });

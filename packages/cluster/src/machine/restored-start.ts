@@ -9,12 +9,14 @@ import { type MachineRecord, writeMachineRecord } from '../state/machine-record.
 import { withClients } from './clients.ts';
 import { type MachineContext, waitUntil } from './context.ts';
 import { ownMember, resumedCluster } from './host-spec.ts';
+import type { RestoreSteps } from './request.ts';
 import type { MachineService } from './service.ts';
 
 export async function startRestored(
   backup: OpenedBackup,
   record: MachineRecord,
   context: MachineContext & { readonly service: MachineService },
+  steps?: RestoreSteps,
 ): Promise<void> {
   const { state, clock, service, report } = context;
   await installKeys(backup, state);
@@ -26,8 +28,10 @@ export async function startRestored(
   });
   writeMachineRecord(state, { ...record, initialCluster: resumedCluster(record) });
   report(`restored revision ${backup.datastoreRevision ?? backup.revision} of ${backup.takenAt}`);
+  await steps?.beforeStart?.();
   await service.start();
   await waitUntil(context, () => freeName(backup, record, context).then(() => undefined));
+  await steps?.afterStart();
 }
 
 /** A machine that replaces one of the same name takes its place. That machine's key is revoked. */

@@ -139,7 +139,13 @@ async function initSteps(
   return {
     record,
     async start() {
-      if (request.backup) return (await import('./restored-start.ts')).startRestored(request.backup, record, options);
+      if (request.backup)
+        return (await import('./restored-start.ts')).startRestored(
+          request.backup,
+          record,
+          options,
+          request.restoreSteps,
+        );
       if (request.datastore) saveDatastore(options.state, request.datastore);
       return options.service.start();
     },

@@ -3,11 +3,13 @@ import { type Node, configMaps, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { durationMs, messageOf } from '@flotilla/base';
 import { newestGeneration, ownGeneration } from '../backup/generation.ts';
+import { type BackupReport, backupProblems } from '../backup/schedule/timing.ts';
 import { readSchedule } from '../backup/snapshots.ts';
 import { type MemberReport, nodeReport } from '../components/host/reports.ts';
 import { observeMembers } from '../components/host/store-report.ts';
 import { machinePorts } from '../config/machine-spec.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
+import { readRestoreProgress } from '../state/restore-progress.ts';
 import { type RunningProcess, readRunning } from '../state/running-file.ts';
 import { statusReport } from '../trust/objects.ts';
 import { volumeProblems } from '../volumes/volume-problems.ts';
@@ -59,6 +61,7 @@ export async function clusterStatus(
   ]);
   const members = observed ?? (JSON.parse(report?.data?.['members'] ?? '[]') as readonly MemberReport[]);
   const all = items.map(nodeStatus);
+  const backups = JSON.parse(report?.data?.['backups'] ?? 'null') as BackupReport | null;
   const times = {
     nowMs: clock.wallMs(),
     snapshotIntervalMs: typeof schedule === 'string' ? 0 : (durationMs(schedule.interval) ?? 0),
@@ -68,6 +71,7 @@ export async function clusterStatus(
     ...nodeProblems(all, times),
     ...ofVolumes,
     ...(typeof schedule === 'string' ? [schedule] : []),
+    ...(backups ? backupProblems(backups, times.nowMs) : []),
   ];
   return { problems, members, nodes: all, lastBackupMs: timeOf(report?.data?.['lastBackup']), processes: [] };
 }
@@ -82,6 +86,9 @@ export async function machineStatus(context: MachineContext): Promise<ClusterSta
   const blocked = record.role === 'server' ? await kubeletProblems(status.nodes, record) : [];
   const processes = readRunning(state.running)?.processes;
   const own = [
+    ...(readRestoreProgress(state)?.isFinished === false
+      ? ['`flotilla restore` has not brought back everything yet: unless it still runs, run it again']
+      : []),
     ...(isReplaced
       ? ['the cluster was restored or recovered without this server: run `flotilla leave --force`, and join again']
       : []),

@@ -166,6 +166,12 @@ export const catalog: readonly CatalogEntry[] = [
     plan: host.planSnapshots,
   }),
   entry({
+    kind: 'backup-schedule',
+    group: 'control-plane',
+    load: async () => (await import('../components/host/backup-schedule.ts')).backupSchedule,
+    plan: host.planBackupSchedule,
+  }),
+  entry({
     kind: 'store-report',
     group: 'control-plane',
     load: async () => (await import('../components/host/store-report.ts')).storeReport,

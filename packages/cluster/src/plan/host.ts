@@ -1,5 +1,6 @@
-/** Plans what only a host has: the API load balancer on its loopback, the care of its credential and its member, snapshots, shared images and status reports. */
+/** Plans what only a host has: the API load balancer on its loopback, the care of its credential and its member, snapshots, backups, shared images and status reports. */
 import type { AddonWatchOptions } from '../components/addon-watch.ts';
+import type { BackupScheduleOptions } from '../components/host/backup-schedule.ts';
 import type { ImageSyncOptions } from '../components/host/image-sync.ts';
 import type { LoopbackBalancerOptions } from '../components/host/loopback-balancer.ts';
 import type { MemberUpkeepOptions } from '../components/host/member-upkeep.ts';
@@ -61,6 +62,11 @@ export function planSnapshots({ machine, state }: PlanInput): readonly Planned<S
   return machine.host && machine.server?.member
     ? [{ waitsFor: ['admin'], options: { directory: state.snapshots } }]
     : [];
+}
+
+export function planBackupSchedule({ machine, state }: PlanInput): readonly Planned<BackupScheduleOptions>[] {
+  const options = { nodeName: machine.name, stateDirectory: state.root, isDatastore: !machine.server?.member };
+  return machine.host && machine.server ? [{ waitsFor: ['admin', 'apiserver'], options }] : [];
 }
 
 export function planStoreReport(input: PlanInput): readonly Planned<StoreReportOptions>[] {

@@ -32,6 +32,7 @@
  *   api-servers.json     the API servers that a host knows
  *   generation           the newest generation of the cluster that a host has seen, once it was restored
  *   snapshots/           a server's snapshots of the store
+ *   restore.json         how far `flotilla restore --repository` has come
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -61,6 +62,7 @@ export interface StateDirectory {
   readonly apiServers: string;
   readonly generation: string;
   readonly snapshots: string;
+  readonly restoreProgress: string;
   readonly lastStart: string;
   readonly registrations: string;
   readonly members: string;
@@ -117,6 +119,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     apiServers: join(root, 'api-servers.json'),
     generation: join(root, 'generation'),
     snapshots: join(root, 'snapshots'),
+    restoreProgress: join(root, 'restore.json'),
     lastStart: join(root, 'up.json'),
     registrations: join(root, 'registrations.json'),
     members: join(root, 'members.json'),

@@ -23,6 +23,9 @@ export function sharedImageKey(name: string): string {
   return createHash('sha256').update(name).digest('hex').slice(0, 32);
 }
 
+/** A server stores a shared image by its digest, because a tag may be reloaded here before the list says so. */
+export const storedImageName = (digest: string): string => `localhost/shared@${digest}`;
+
 /** Leaves out values that are not images. @param data of the ConfigMap */
 export function parseSharedImages(data: Readonly<Record<string, string>> = {}): readonly SharedImage[] {
   return Object.values(data).flatMap((text) => {

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { configMaps } from '@flotilla/api';
 import { createInformer } from '@flotilla/api-client';
 import { type Clock, createBackoff, createTaskGroup, messageOf, sleep, systemRandomness } from '@flotilla/base';
-import { type SharedImage, parseSharedImages, sharedImagesMap } from '@flotilla/oci/shared-images';
+import { type SharedImage, parseSharedImages, sharedImagesMap, storedImageName } from '@flotilla/oci/shared-images';
 import { type Component, adminApi } from '../component.ts';
 import { type ImageServerFiles, readImageServers } from './image-servers.ts';
 
@@ -61,8 +61,7 @@ async function sync(
   const failures: string[] = [];
   try {
     for (const { name, digest } of listed) {
-      // Stored by digest, because a tag may be reloaded here before the list says so.
-      const stored = `localhost/shared@${digest}`;
+      const stored = storedImageName(digest);
       if (library.find(stored)) continue;
       const shared = { digest, servers: await readImageServers(files) };
       await library

@@ -1,11 +1,12 @@
 /** Publishes the state of the store's members. Only the server whose member leads does so. */
 import type { Member, MemberStatus } from '@flotilla/etcd-client';
 import type { StoreTlsFiles } from '../../spec.ts';
+import { publish } from '../../trust/status-report.ts';
 import { type Component, provided } from '../component.ts';
 import { type MemberStatuses, openMemberStatuses } from './membership/member-statuses.ts';
 import type { StoreAdmin } from './membership/members.ts';
 import { periodically } from './periodically.ts';
-import { type MemberReport, publish } from './reports.ts';
+import type { MemberReport } from './reports.ts';
 
 export interface StoreReportOptions {
   readonly tls: StoreTlsFiles | undefined;

@@ -1,0 +1,82 @@
+/** All that restic needs to open a repository, read from the user's files. Every field may be secret. */
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { parseEnv } from 'node:util';
+import { OperatingError, messageOf } from '@flotilla/base';
+
+export interface RepositoryAccess {
+  /** An absolute path, or a location in restic's syntax, such as `sftp:user@host:/path` or `s3:host/bucket`. */
+  readonly location: string;
+  readonly password: string;
+  /** Variables for restic, such as `AWS_ACCESS_KEY_ID`. */
+  readonly env: Readonly<Record<string, string>>;
+  /** The contents of a private key and of a `known_hosts` file. Default: the SSH configuration of root. */
+  readonly sshKey?: string | undefined;
+  readonly sshKnownHosts?: string | undefined;
+}
+
+/** The flags that name a repository. All but the first are paths. */
+export interface RepositoryFlags {
+  readonly repository: string;
+  readonly passwordFile?: string | undefined;
+  readonly envFile?: string | undefined;
+  readonly sshKey?: string | undefined;
+  readonly sshKnownHosts?: string | undefined;
+}
+
+const invalid = (text: string): OperatingError => new OperatingError('INVALID_OPTIONS', text);
+
+/** @throws OperatingError `INVALID_OPTIONS` */
+export function readRepositoryAccess(flags: RepositoryFlags): RepositoryAccess {
+  const given = flags.repository.replace(/^local:/, '');
+  const location = isDirectory(given) ? resolve(given) : given;
+  // restic trims a password file in the same way, so the same file opens the repository with restic itself.
+  const password = readFlagFile('--password-file', flags.passwordFile)?.trim();
+  if (!password) throw invalid("--repository needs --password-file, a file that holds the repository's password");
+  const env = parseEnv(readFlagFile('--env-file', flags.envFile) ?? '') as Record<string, string>;
+  const reserved = Object.keys(env).find((name) => /^RESTIC_(PASSWORD|REPOSITORY)/.test(name));
+  if (reserved !== undefined)
+    throw invalid(`--env-file must not set ${reserved}: use --repository and --password-file instead`);
+  if ((flags.sshKey ?? flags.sshKnownHosts) !== undefined && !location.startsWith('sftp:'))
+    throw invalid('--ssh-key and --ssh-known-hosts are for a repository that begins with sftp:');
+  const sshKey = readFlagFile('--ssh-key', flags.sshKey);
+  return { location, password, env, sshKey, sshKnownHosts: readFlagFile('--ssh-known-hosts', flags.sshKnownHosts) };
+}
+
+function readFlagFile(flag: string, file: string | undefined): string | undefined {
+  try {
+    return file === undefined ? undefined : readFileSync(file, 'utf8');
+  } catch (error) {
+    throw invalid(`${flag} can't be read: ${messageOf(error)}`);
+  }
+}
+
+export function isDirectory(location: string): boolean {
+  return !/^[a-z][a-z0-9]*:/.test(location);
+}
+
+/** Removes the password, the secret variables and the passwords of URLs from a text that is shown or logged. */
+export function redactSecrets(text: string, { password, env }: Pick<RepositoryAccess, 'password' | 'env'>): string {
+  const variables = Object.entries(env).filter(([name]) => /KEY|SECRET|TOKEN|PASSWORD|SAS/.test(name));
+  return [password, ...variables.map(([, value]) => value)]
+    .filter((secret) => secret !== '')
+    .reduce((rest, secret) => rest.replaceAll(secret, '***'), redactUrls(text));
+}
+
+export function redactUrls(text: string): string {
+  return text.replace(/(https?:\/\/[^\s:/@]*):\S*@/g, '$1:***@');
+}
+
+/**
+ * Returns the arguments of `ssh` that name the host of an SFTP repository. restic has two notations:
+ * `sftp:user@host:path` and `sftp://user@host:port/path`.
+ */
+export function sshDestination(location: string): readonly string[] {
+  if (!location.startsWith('sftp://')) return [location.split(':')[1] ?? ''];
+  const { username, hostname, port } = new URL(location);
+  return [
+    ...(port === '' ? [] : ['-p', port]),
+    ...(username === '' ? [] : ['-l', decodeURIComponent(username)]),
+    hostname.replace(/^\[|\]$/g, ''),
+  ];
+}

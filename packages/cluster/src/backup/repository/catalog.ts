@@ -1,0 +1,127 @@
+/**
+ * How backups are named in a restic repository. Each is a snapshot of one tar stream, with the cluster's ID as its host:
+ *
+ *     /cluster.tar                    the store and the keys
+ *     /images.tar                     the shared images
+ *     /claim_NAMESPACE_NAME.tar       the files of a claim
+ *
+ * restic stores a stream that was cut off as a valid snapshot. So a snapshot is a backup only once a second, tiny snapshot
+ * confirms it: its receipt. docs/decisions/backups-in-restic.md says why this is no tag.
+ */
+
+export interface ClaimSubject {
+  readonly kind: 'claim';
+  readonly namespace: string;
+  readonly name: string;
+  /** Tells a claim from an earlier one of the same name. */
+  readonly uid: string;
+  /** Only for a volume that has separate data on each node, as Swarm's do. */
+  readonly node?: string | undefined;
+}
+
+export type Subject = { readonly kind: 'cluster' } | { readonly kind: 'images' } | ClaimSubject;
+
+/** A snapshot as `restic snapshots --json` prints it. */
+export interface ResticSnapshot {
+  readonly id: string;
+  readonly time: string;
+  readonly hostname: string;
+  readonly tags?: readonly string[];
+}
+
+/** What a receipt says about the stream that it confirms. */
+export interface Receipt {
+  readonly sizeBytes: number;
+  /** True for a volume without files. */
+  readonly isEmpty: boolean;
+}
+
+export interface Backup extends Receipt {
+  /** The ID of its restic snapshot. */
+  readonly id: string;
+  readonly receiptId: string;
+  readonly clusterId: string;
+  /** Counts the cluster's backup runs. Backups are ordered by it, because a server's clock may have been wrong. */
+  readonly run: number;
+  readonly takenMs: number;
+  readonly subject: Subject;
+}
+
+export interface Catalog {
+  /** Oldest first. */
+  readonly backups: readonly Backup[];
+  /** Snapshots without a receipt, and receipts without their snapshot. */
+  readonly leftovers: readonly Pick<Backup, 'id' | 'clusterId' | 'run'>[];
+}
+
+/** Identifies one attempt to store a stream. */
+export interface StreamLabel {
+  readonly run: number;
+  readonly streamId: string;
+}
+
+/** Every snapshot of ours has this tag. Other snapshots in the repository are never touched. */
+export const ownTag = 'flotilla';
+
+export function fileName(subject: Subject): string {
+  return subject.kind === 'claim' ? `claim_${subject.namespace}_${subject.name}.tar` : `${subject.kind}.tar`;
+}
+
+export function describeSubject(subject: Subject): string {
+  if (subject.kind === 'claim')
+    return `claim ${subject.namespace}/${subject.name}${subject.node === undefined ? '' : ` on ${subject.node}`}`;
+  return subject.kind === 'cluster' ? 'the store and the keys' : 'the shared images';
+}
+
+const formatTags = (fields: object): readonly string[] => [
+  ownTag,
+  ...Object.entries(fields).flatMap(([key, value]) => (value === undefined ? [] : `${key}=${String(value)}`)),
+];
+
+export function streamTags(subject: Subject, { run, streamId }: StreamLabel): readonly string[] {
+  return formatTags({ run, stream: streamId, ...subject });
+}
+
+export function receiptTags({ sizeBytes, isEmpty }: Receipt, { run, streamId }: StreamLabel): readonly string[] {
+  return formatTags({ run, confirms: streamId, bytes: sizeBytes, empty: isEmpty });
+}
+
+function parseSubject(tags: ReadonlyMap<string, string>): Subject | undefined {
+  const [kind, namespace = '', name = '', uid = ''] = ['kind', 'namespace', 'name', 'uid'].map((key) => tags.get(key));
+  if (kind === 'claim') return { kind, namespace, name, uid, node: tags.get('node') };
+  return kind === 'cluster' || kind === 'images' ? { kind } : undefined;
+}
+
+export function parseCatalog(snapshots: readonly ResticSnapshot[]): Catalog {
+  const own = snapshots
+    .filter(({ tags = [] }) => tags.includes(ownTag))
+    .map(({ id, time, hostname: clusterId, tags: list = [] }) => {
+      const tags = new Map(list.map((tag) => tag.split('=') as [string, string]));
+      return { id, clusterId, run: Number(tags.get('run')), takenMs: Date.parse(time), tags };
+    })
+    .filter(({ run }) => Number.isSafeInteger(run));
+  const receipts = new Map(
+    own.filter(({ tags }) => tags.has('confirms')).map((one) => [one.tags.get('confirms'), one]),
+  );
+  const streams = new Set(own.flatMap(({ tags }) => tags.get('stream') ?? []));
+  const backups = own.flatMap(({ tags, ...snapshot }): readonly Backup[] => {
+    const [subject, receipt] = [parseSubject(tags), receipts.get(tags.get('stream'))];
+    if (!subject || !receipt) return [];
+    const [sizeBytes, isEmpty] = [Number(receipt.tags.get('bytes')), receipt.tags.get('empty') === 'true'];
+    return [{ ...snapshot, subject, receiptId: receipt.id, sizeBytes, isEmpty }];
+  });
+  const leftovers = own
+    .filter(({ tags }) =>
+      tags.has('confirms') ? !streams.has(tags.get('confirms') ?? '') : !receipts.has(tags.get('stream')),
+    )
+    .map(({ id, clusterId, run }) => ({ id, clusterId, run }));
+  return { backups: backups.sort((a, b) => a.run - b.run || a.takenMs - b.takenMs), leftovers };
+}
+
+export function filterByCluster({ backups, leftovers }: Catalog, clusterId: string): Catalog {
+  const isOwn = (one: { readonly clusterId: string }): boolean => one.clusterId === clusterId;
+  return { backups: backups.filter(isOwn), leftovers: leftovers.filter(isOwn) };
+}
+
+/** As restic prints an ID. */
+export const shortId = ({ id }: Pick<Backup, 'id'>): string => id.slice(0, 8);

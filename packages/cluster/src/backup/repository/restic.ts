@@ -1,0 +1,163 @@
+/**
+ * Runs restic, version 0.14 or later. Secrets and the repository's location reach it through its environment, never
+ * through its arguments, and are removed from all that it prints.
+ */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import { type Clock, OperatingError, codeOf } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import { toolEnvironment } from '@flotilla/linux';
+import { type RepositoryAccess, redactSecrets, sshDestination } from './access.ts';
+
+export interface ResticContext {
+  readonly clock: Clock;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Receives restic's messages about retries, which can go on for minutes. */
+  readonly report: (text: string) => void;
+  readonly signal: AbortSignal;
+}
+
+export interface ResticOptions {
+  /** Its standard input. If this throws, restic is stopped before it sees the end of the input. */
+  readonly input?: AsyncIterable<Uint8Array>;
+  /** Stops this call, in addition to the context's signal. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Both methods throw OperatingError `RESTIC_MISSING`, `REPOSITORY_MISSING`, `REPOSITORY_LOCKED`, `WRONG_PASSWORD` or
+ * `RESTIC_FAILED`, what the input throws, or a signal's reason.
+ */
+export interface Restic extends ResticContext {
+  readonly location: string;
+  /** Resolves with the standard output. */
+  run(args: readonly string[], options?: ResticOptions): Promise<string>;
+  /** Yields the standard output. The iteration ends without an error only if restic has succeeded. */
+  stream(args: readonly string[], options?: ResticOptions): AsyncGenerator<Buffer>;
+}
+
+/** After SIGINT, restic gets this long to remove its lock. */
+const stopGraceMs = 10_000;
+const keptErrorLines = 6;
+
+export async function withRestic<T>(
+  access: RepositoryAccess,
+  context: ResticContext,
+  use: (restic: Restic) => Promise<T>,
+): Promise<T> {
+  const isSftp = access.location.startsWith('sftp:');
+  const directory = isSftp ? mkdtempSync(join(tmpdir(), 'flotilla-ssh-')) : undefined;
+  try {
+    // restic's cache would only hold the index, and older versions fail on a cache that a power loss has damaged.
+    const common = ['--no-cache', ...(directory === undefined ? [] : ['--option', sftpOption(access, directory)])];
+    const stream: Restic['stream'] = (args, options = {}) =>
+      streamRestic([...args, ...common], { ...options, access, context });
+    const run: Restic['run'] = (args, options) => text(stream(args, options));
+    const { clock, env, report, signal } = context;
+    return await use({ clock, env, report, signal, location: access.location, run, stream });
+  } finally {
+    if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+/** restic 0.14 can't add arguments to its own `ssh` command, so the whole command is given. */
+function sftpOption({ location, sshKey, sshKnownHosts }: RepositoryAccess, directory: string): string {
+  const save = (name: string, content: string): string => {
+    writeFileSync(join(directory, name), content, { mode: 0o600 });
+    return join(directory, name);
+  };
+  const options = [
+    'BatchMode=yes',
+    'ServerAliveInterval=15',
+    ...(sshKey === undefined ? [] : ['IdentitiesOnly=yes', `IdentityFile=${save('key', sshKey)}`]),
+    ...(sshKnownHosts === undefined ? [] : [`UserKnownHostsFile=${save('known_hosts', sshKnownHosts)}`]),
+  ];
+  const argv = ['ssh', ...options.flatMap((option) => ['-o', option]), ...sshDestination(location), '-s', 'sftp'];
+  return `sftp.command=${argv.map((word) => `'${word}'`).join(' ')}`;
+}
+
+function resticEnvironment(access: RepositoryAccess, env: ResticContext['env']): NodeJS.ProcessEnv {
+  const proxies = Object.entries(env).filter(([name]) => /^(https?|no)_proxy$/i.test(name));
+  return {
+    ...Object.fromEntries(proxies),
+    PATH: [env['PATH'], toolEnvironment()['PATH']].filter(Boolean).join(':'),
+    HOME: homedir(),
+    ...access.env,
+    RESTIC_REPOSITORY: access.location,
+    RESTIC_PASSWORD: access.password,
+  };
+}
+
+async function* streamRestic(
+  args: readonly string[],
+  options: ResticOptions & { readonly access: RepositoryAccess; readonly context: ResticContext },
+): AsyncGenerator<Buffer> {
+  const { access, context, input = [] } = options;
+  const signal = AbortSignal.any([context.signal, ...(options.signal ? [options.signal] : [])]);
+  signal.throwIfAborted();
+  const child = spawn('restic', args, { env: resticEnvironment(access, context.env), stdio: 'pipe' });
+  await once(child, 'spawn').catch((cause: unknown) => {
+    if (codeOf(cause) !== 'ENOENT') throw cause;
+    const advice = 'install version 0.14 or later on every server, for example with `apt install restic`';
+    throw new OperatingError('RESTIC_MISSING', `restic is not installed on this machine: ${advice}`, { cause });
+  });
+  const closed = once(child, 'close');
+  const stop = (): void => {
+    if (child.killed || !child.kill('SIGINT')) return;
+    const timer = context.clock.after(stopGraceMs, () => child.kill('SIGKILL'));
+    void closed.finally(() => timer.cancel());
+  };
+  signal.addEventListener('abort', stop);
+  if (signal.aborted) stop();
+
+  const errorLines: string[] = [];
+  createInterface({ input: child.stderr }).on('line', (line) => {
+    if (line.includes('retrying')) context.report(`restic: ${redactSecrets(line, access)}`);
+    if (line.trim() !== '' && errorLines.push(line.trim()) > keptErrorLines) errorLines.shift();
+  });
+
+  let inputFailure: { readonly error: unknown } | undefined;
+  // A write fails when restic has exited early, and its exit code then tells why.
+  child.stdin.on('error', () => child.stdin.destroy());
+  const feed = async (): Promise<void> => {
+    for await (const chunk of input) {
+      if (await new Promise((resolve) => child.stdin.write(chunk, resolve))) return;
+    }
+    child.stdin.end();
+  };
+  feed().catch((error: unknown) => {
+    inputFailure = { error };
+    stop();
+  });
+
+  try {
+    yield* child.stdout as AsyncIterable<Buffer>;
+    await closed;
+  } finally {
+    signal.removeEventListener('abort', stop);
+    stop();
+    await closed;
+  }
+  signal.throwIfAborted();
+  if (inputFailure) throw inputFailure.error;
+  if (child.exitCode !== 0)
+    throw explainFailure(errorLines.join(' ') || `exit ${child.exitCode ?? child.signalCode}`, access);
+}
+
+/** restic has distinct exit codes only since 0.17, so its messages are matched. */
+function explainFailure(output: string, access: RepositoryAccess): OperatingError {
+  const failure = (code: string, hint = ''): OperatingError =>
+    new OperatingError(code, `${hint}restic: ${redactSecrets(output, access)}`);
+  if (output.includes('wrong password'))
+    return new OperatingError('WRONG_PASSWORD', 'the password does not open the repository');
+  if (output.includes('already locked')) return failure('REPOSITORY_LOCKED');
+  if (output.includes('Is there a repository at')) return failure('REPOSITORY_MISSING');
+  // restic often exits before it has passed on what `ssh` printed.
+  if (output.includes('unable to start the sftp session'))
+    return failure('RESTIC_FAILED', 'ssh could not log in: check the address, --ssh-key and --ssh-known-hosts; ');
+  return failure('RESTIC_FAILED');
+}

@@ -1,0 +1,87 @@
+/** Reads how a claim wants to be backed up: Velero's hook annotations on its pods, and two annotations on the claim. */
+import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
+import { OperatingError, durationMs } from '@flotilla/base';
+
+export interface PodHook {
+  readonly phase: 'pre' | 'post';
+  readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
+  readonly container: string;
+  readonly command: readonly string[];
+  readonly onError: 'Fail' | 'Continue';
+  readonly timeoutMs: number;
+}
+
+export interface ClaimBackupOptions {
+  readonly stopsPods: boolean;
+  /** A directory at the top of the volume, which a hook fills. It is backed up in place of the whole volume. */
+  readonly directory: string | undefined;
+}
+
+const stopAnnotation = 'flotilla.dev/backup-stop-pods';
+const directoryAnnotation = 'flotilla.dev/backup-directory';
+
+function invalidAnnotation(owner: string, key: string, problem: string): OperatingError {
+  return new OperatingError('INVALID_ANNOTATION', `the annotation ${key} of ${owner} ${problem}`);
+}
+
+/**
+ * Has Velero's defaults: the first container, `Fail` and 30 s. Velero also falls back to them for a value that it can't
+ * parse; here that is an error, so that a typing mistake shows.
+ * @throws OperatingError `INVALID_ANNOTATION`
+ */
+export function parseHook({ metadata, spec }: Pod, phase: PodHook['phase']): PodHook | undefined {
+  const { namespace = '', name, uid = '', annotations = {} } = metadata;
+  // Velero's first annotations had no phase, and it still reads them as a pre-backup hook.
+  const prefixes = [`${phase}.hook.backup.velero.io`, ...(phase === 'pre' ? ['hook.backup.velero.io'] : [])];
+  const prefix = prefixes.find((one) => annotations[`${one}/command`]);
+  if (prefix === undefined) return undefined;
+  const read = (field: string): string | undefined => annotations[`${prefix}/${field}`] || undefined;
+  const invalid = (field: string, problem: string) => invalidAnnotation(`pod ${name}`, `${prefix}/${field}`, problem);
+
+  const command = parseCommand(read('command') ?? '');
+  if (!command) throw invalid('command', 'is not a JSON array of strings');
+  const container = read('container') ?? spec.containers[0]?.name ?? '';
+  if (![...spec.containers, ...(spec.initContainers ?? [])].some((one) => one.name === container))
+    throw invalid('container', 'names no container of the pod');
+  const onError = read('on-error') ?? 'Fail';
+  if (onError !== 'Fail' && onError !== 'Continue') throw invalid('on-error', 'is neither Fail nor Continue');
+  const timeoutMs = durationMs(read('timeout') ?? '0');
+  if (timeoutMs === undefined || timeoutMs < 0) throw invalid('timeout', 'is not a duration, such as 90s or 10m');
+  return { phase, pod: { namespace, name, uid }, container, command, onError, timeoutMs: timeoutMs || 30_000 };
+}
+
+/** A command is a JSON array, or else the path of a program without arguments. */
+function parseCommand(text: string): readonly string[] | undefined {
+  if (!text.startsWith('[')) return [text];
+  try {
+    const words = JSON.parse(text) as readonly unknown[];
+    return words.length > 0 && words.every((word) => typeof word === 'string') ? words : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
+
+/** @throws OperatingError `INVALID_ANNOTATION` */
+export function parseClaimOptions({ metadata }: PersistentVolumeClaim): ClaimBackupOptions {
+  const { [stopAnnotation]: stop = 'false', [directoryAnnotation]: directory } = metadata.annotations ?? {};
+  const owner = `claim ${metadata.name}`;
+  if (stop !== 'true' && stop !== 'false') throw invalidAnnotation(owner, stopAnnotation, 'is neither true nor false');
+  if (directory !== undefined && /^\.{0,2}$|\//.test(directory))
+    throw invalidAnnotation(owner, directoryAnnotation, 'is not the name of a directory at the top of the volume');
+  return { stopsPods: stop === 'true', directory };
+}
+
+/** Groups the claims that share a pod, so that one round of hooks covers all claims of that pod. */
+export function groupBySharedPods<Claim extends { readonly podUids: readonly string[] }>(
+  claims: readonly Claim[],
+): readonly (readonly Claim[])[] {
+  let groups: readonly (readonly Claim[])[] = [];
+  for (const claim of claims) {
+    const joined = groups.filter((group) =>
+      group.some(({ podUids }) => podUids.some((uid) => claim.podUids.includes(uid))),
+    );
+    groups = [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), claim]];
+  }
+  return groups;
+}

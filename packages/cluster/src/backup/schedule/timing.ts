@@ -1,0 +1,80 @@
+/** Decides when a backup is due, and what `flotilla status` says about scheduled backups. */
+import { OperatingError, durationMs } from '@flotilla/base';
+import type { BackupHistory, BackupRecords, BackupSchedule } from './records.ts';
+
+/** What the servers publish for `flotilla status`. Every node can read it. */
+export interface BackupReport extends BackupHistory {
+  readonly schedule: BackupSchedule | undefined;
+  /** The pods whose post-backup hook could not be started yet, as `namespace/name`. */
+  readonly podsAwaitingHook: readonly string[];
+}
+
+export const defaultSchedule = { interval: '24h', keep: 7 } as const;
+
+const minuteMs = 60_000;
+/** The wait after a backup that was interrupted, or that could not open the repository. */
+const retryMs = 10 * minuteMs;
+
+/** @throws OperatingError `INVALID_SCHEDULE` */
+export function checkSchedule({ interval, keep }: Pick<BackupSchedule, 'interval' | 'keep'>): void {
+  const intervalMs = durationMs(interval);
+  if (intervalMs === undefined || (intervalMs !== 0 && intervalMs < minuteMs))
+    throw new OperatingError('INVALID_SCHEDULE', `--interval "${interval}" is neither 0 nor a duration of 1m or more`);
+  if (!Number.isSafeInteger(keep) || keep < 1)
+    throw new OperatingError('INVALID_SCHEDULE', '--keep must be a whole number of 1 or more');
+}
+
+export interface Observation {
+  readonly server: string;
+  readonly nowMs: number;
+  /**
+   * The time since the last run began by this server's monotonic clock, if it saw that happen. Otherwise two servers whose
+   * clocks disagree would each find the other's backup outdated, and displace all older backups within minutes.
+   */
+  readonly sinceLastRunMs?: number | undefined;
+}
+
+/** Returns the time until this server should start a backup: 0 if one is due, `Infinity` if none is scheduled. */
+export function msUntilDue(
+  { settings, history }: { readonly settings: BackupSchedule | undefined; readonly history: BackupHistory },
+  { server, nowMs, sinceLastRunMs }: Observation,
+): number {
+  const intervalMs = durationMs(settings?.interval ?? '0') ?? 0;
+  if (!settings || settings.isPaused || intervalMs === 0) return Infinity;
+  // A time far in the future comes from a wrong clock, and must not put backups off until then.
+  const elapsedSince = (thenMs: number): number => (thenMs > nowMs + retryMs ? Infinity : nowMs - thenMs);
+  const { lastRun, unableServers = {} } = history;
+  const pauseMs = lastRun && lastRun.state !== 'finished' ? Math.min(retryMs, intervalMs) : intervalMs;
+  const dueInMs = pauseMs - (sinceLastRunMs ?? elapsedSince(lastRun?.startedMs ?? settings.sinceMs));
+  const retryInMs = Math.min(retryMs, intervalMs) - elapsedSince(unableServers[server]?.atMs ?? -Infinity);
+  return Math.max(0, dueInMs, retryInMs);
+}
+
+/** While nobody holds the lock: true if a backup has left post-backup hooks to run, or has not recorded its end. */
+export function needsCleanup({ owedHooks, history }: Pick<BackupRecords, 'owedHooks' | 'history'>): boolean {
+  return owedHooks.length > 0 || history.lastRun?.state === 'running';
+}
+
+/** Returns a sentence for each problem. */
+export function backupProblems(report: BackupReport, nowMs: number): readonly string[] {
+  const { schedule, lastRun, lastSuccessMs, unableServers = {}, podsAwaitingHook } = report;
+  const hooks = podsAwaitingHook.map(
+    (pod) => `the post-backup hook of pod ${pod} has not run yet; it runs as soon as the container can be reached`,
+  );
+  if (!schedule) return hooks;
+  const { interval, isPaused, sinceMs } = schedule;
+  const time = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, '');
+  const intervalMs = isPaused ? 0 : (durationMs(interval) ?? 0);
+  const graceMs = lastRun?.state === 'running' ? intervalMs : Math.min(intervalMs, 60 * minuteMs);
+  const isOverdue = intervalMs > 0 && nowMs - (lastSuccessMs ?? sinceMs) > intervalMs + graceMs;
+  const last =
+    lastSuccessMs === undefined ? 'none was complete yet' : `the last complete one is of ${time(lastSuccessMs)}`;
+  const resume = `\`flotilla backup schedule --interval ${interval}\``;
+  return [
+    ...(isPaused ? [`backups are paused since the restore: once the old cluster is off, run ${resume}`] : []),
+    ...Object.entries(unableServers).map(([name, { reason }]) => `a backup failed to start on ${name}: ${reason}`),
+    ...(lastRun?.failures.map((failure) => `the last backup failed: ${failure}`) ?? []),
+    ...hooks,
+    ...(isOverdue ? [`a backup is overdue (${last}): run \`flotilla backup now\` on a server`] : []),
+  ];
+}

@@ -1,0 +1,67 @@
+/** The workloads of the backup test: the recipes of docs/backups.md, and small ones whose hooks the test controls. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { postgresImage } from '../workloads/postgres.ts';
+import { programEntries } from '../workloads/program-entries.ts';
+
+const appImage = 'my-app:1';
+
+/** Writes numbered rows until it is stopped. */
+const sqliteWriter = `trap exit TERM INT; cd /data
+sqlite3 app.db 'pragma journal_mode = wal; create table if not exists rows (n integer primary key)'
+while true; do sqlite3 -cmd '.timeout 60000' app.db 'insert into rows values (null)'; sleep 0.5; done`;
+
+/** Writes one archive with the two images that the recipes name, and returns its path. */
+export async function writeRecipeImages(directory: string): Promise<string> {
+  const postgres = await postgresImage();
+  const layers = [...postgres.layers, await tarOf(programEntries('/usr/bin/sqlite3'))];
+  const config = { Entrypoint: ['/bin/sh', '-c', sqliteWriter], Env: ['PATH=/bin:/usr/bin'] };
+  const archive = join(directory, 'images.tar');
+  await writeImageArchive(archive, [
+    { ...postgres, name: 'docker.io/library/postgres:17' },
+    { name: `docker.io/library/${appImage}`, layers, config },
+  ]);
+  return archive;
+}
+
+/** Returns the YAML blocks of docs/backups.md, and the Secret that they expect. */
+export function readRecipes(): string {
+  const text = readFileSync(new URL('../../../docs/backups.md', import.meta.url), 'utf8');
+  const secret = '{apiVersion: v1, kind: Secret, metadata: {name: postgres}, stringData: {password: unused}}\n';
+  return [secret, ...[...text.matchAll(/^```yaml\n([^]*?)^```/gm)].map(([, yaml]) => yaml)].join('---\n');
+}
+
+export function claimManifest(name: string, annotations: Readonly<Record<string, string>> = {}): object {
+  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
+  return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name, annotations }, spec };
+}
+
+/** Its hooks add a line to `/tmp/hooks`. The pre-backup hook fails while `/tmp/fail` exists. */
+export const loggingHooks = {
+  'pre.hook.backup.velero.io/command': '["sh", "-c", "echo pre >>/tmp/hooks; test ! -e /tmp/fail"]',
+  'post.hook.backup.velero.io/command': '["sh", "-c", "echo post >>/tmp/hooks"]',
+};
+
+/** Returns a StatefulSet whose pod `NAME-0` prefers the worker `w`, and has each claim at `/CLAIM`. */
+export function idleWorkload(name: string, claims: readonly string[], annotations: object = {}): object {
+  const labels = { app: name };
+  const container = {
+    name: 'main',
+    image: appImage,
+    command: ['/bin/sh', '-c', 'trap exit TERM; sleep 9999 & wait'],
+    volumeMounts: claims.map((claim) => ({ name: claim, mountPath: `/${claim}` })),
+  };
+  const preference = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['w'] }] };
+  const spec = {
+    containers: [container],
+    volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
+    affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] } },
+  };
+  return {
+    apiVersion: 'apps/v1',
+    kind: 'StatefulSet',
+    metadata: { name },
+    spec: { selector: { matchLabels: labels }, template: { metadata: { labels, annotations }, spec } },
+  };
+}
