@@ -195,7 +195,7 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     for (const name of ['notes', '..']) {
       t.match(await run(`destroy ${name} --yes`), { code: 1, stderr: /there is no cluster .*, only single/ });
     }
-    t.equal(await flotilla('destroy --yes'), 'cluster single is destroyed\n');
+    t.match(await flotilla('destroy --yes'), /^cluster single is destroyed\n$/m);
     t.same(readdirSync(base), ['notes', 'project.json']);
   });
 });

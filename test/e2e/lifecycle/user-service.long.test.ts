@@ -53,4 +53,13 @@ void t.test("an ordinary user's cluster is back after a power loss", { skip }, a
   t.match(await sh('flotilla down --service'), /its service is removed/);
   await sh('flotilla up --service; flotilla destroy --yes');
   t.equal(await units(), '');
+
+  // Through this link the cluster starts where older versions kept it.
+  await sh('ln -s .flotilla alias; flotilla up --service --name old --state-dir alias; flotilla down');
+  await sh('flotilla up --detach; flotilla down');
+  t.match(
+    await sh('cat ~/.config/systemd/user/flotilla*'),
+    /^ConditionPathExists=\S+\/projects\/\w+\/old$/m,
+    'the service follows a migration',
+  );
 });
