@@ -19,7 +19,9 @@ export {
 export type { Manifest, ManifestValue, QuantityField, QuantityValue } from './client/manifest.ts';
 export type { CallObserver } from './transport/observed-transport.ts';
 export type { LogSink } from './log-sink.ts';
-export type { Candidate, ElectionService, CampaignResult } from './transport/election-service.ts';
+export type { Candidate, ElectionService, CampaignResult, GrpcAccess } from './transport/election-service.ts';
+export { isRenewableFence } from './transport/renewable-fence.ts';
+export type { Replication } from './election/election.ts';
 export {
   ApiError,
   apiUnimplemented,

@@ -1,53 +1,8 @@
-import { type ConfigMap, configMaps, leases } from '@flotilla/api';
-import {
-  type LeaderElector,
-  type LeaderElectorOptions,
-  type LeaderTerm,
-  createInformerFactory,
-  createLeaderElector,
-  createMemoryServer,
-  isLeaderFenced,
-} from '@flotilla/api-client';
-import { type ManualClock, createManualClock, createTaskGroup, seededRandomness, sleep } from '@flotilla/base';
+import { configMaps, leases } from '@flotilla/api';
+import { type LeaderTerm, createInformerFactory, createMemoryServer, isLeaderFenced } from '@flotilla/api-client';
+import { createManualClock, createTaskGroup, sleep } from '@flotilla/base';
 import t from 'tap';
-
-function configMap(name: string): ConfigMap {
-  return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace: 'default' } };
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) return resolve();
-    signal.addEventListener('abort', () => resolve(), { once: true });
-  });
-}
-
-interface Candidate {
-  readonly elector: LeaderElector;
-  readonly terms: LeaderTerm[];
-  readonly stop: AbortController;
-  readonly running: Promise<void>;
-}
-
-function startCandidate(
-  clock: ManualClock,
-  options: Pick<LeaderElectorOptions, 'client' | 'identity'> & Partial<LeaderElectorOptions>,
-): Candidate {
-  const terms: LeaderTerm[] = [];
-  const elector = createLeaderElector({
-    name: 'kube-test',
-    ttlSeconds: 5,
-    clock,
-    randomness: seededRandomness(1),
-    async onStartedLeading(term) {
-      terms.push(term);
-      await aborted(term.signal);
-    },
-    ...options,
-  });
-  const stop = new AbortController();
-  return { elector, terms, stop, running: elector.run(stop.signal) };
-}
+import { type Candidate, aborted, configMap, startCandidate } from './support/candidates.ts';
 
 t.test('one leads, the other takes over when its lease is lost, and the first one writes no more', async (t) => {
   const clock = createManualClock();

@@ -5,6 +5,7 @@ export { type Backoff, type BackoffOptions, createBackoff } from './async/backof
 export { type EndStep, allEnded, endAfter, endAll } from './async/end-all.ts';
 export { type Running, type TaskGroup, createTaskGroup } from './async/task-group.ts';
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
+export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
 export { type BoundedMap, createBoundedMap, memoized } from './cache/bounded-map.ts';
 export { InFlightMap } from './cache/in-flight-map.ts';

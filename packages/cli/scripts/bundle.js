@@ -1,7 +1,7 @@
 /**
  * Bundles the compiled command into packages/cli/dist/bundle: a process loads one file instead of hundreds, which takes a
  * fraction of the time, and a cluster on a laptop is fifteen processes. The threads that write the files of a brain,
- * hash passwords and make certificates are entries of their own, found by name beside the others.
+ * hash passwords, make certificates and renew leases are entries of their own, found by name beside the others.
  *
  * The bundle is all that the npm package has of our code and of every library, LevelDB's binaries included: the package depends on none. What programs
  * import from it (`flotilla/brain`, …) is one CommonJS file each, which every module system of Node loads.
@@ -187,6 +187,7 @@ const threads = {
     'file-thread': 'packages/brain/dist/log/file-thread.js',
     'bcrypt-thread': 'packages/brain/dist/auth/bcrypt-thread.js',
     'certificate-thread': 'packages/cluster/dist/pki/certificate-thread.js',
+    'renewal-thread': 'packages/api-client/dist/election/renewal-thread.js',
   },
   plugins,
 };

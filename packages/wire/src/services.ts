@@ -219,7 +219,7 @@ export const flotillaLeaseService = {
 
 /** `flotilla.v1.Election` */
 export const flotillaElectionService = {
-  Campaign: unary('/flotilla.v1.Election/Campaign', v3electionpb.CampaignRequest, v3electionpb.CampaignResponse),
+  Campaign: unary('/flotilla.v1.Election/Campaign', v3electionpb.CampaignRequest, flotilla.v1.CampaignResponse),
   Proclaim: unary('/flotilla.v1.Election/Proclaim', v3electionpb.ProclaimRequest, v3electionpb.ProclaimResponse),
   Leader: unary('/flotilla.v1.Election/Leader', v3electionpb.LeaderRequest, v3electionpb.LeaderResponse),
   Observe: serverStream('/flotilla.v1.Election/Observe', v3electionpb.LeaderRequest, v3electionpb.LeaderResponse),

@@ -9,6 +9,7 @@ import { withBatchedWrites } from '../transport/batched-writes.ts';
 import { grpcTransport } from '../transport/grpc-transport.ts';
 import { asItIs, asObject, asStatus } from '../transport/json.ts';
 import { type CallObserver, observedTransport } from '../transport/observed-transport.ts';
+import { isRenewableFence, withFenceRenewal } from '../transport/renewable-fence.ts';
 import { retryingTransport } from '../transport/retrying-transport.ts';
 import { replaceableTransport } from '../transport/replaceable-transport.ts';
 import { restTransport } from '../transport/rest-transport.ts';
@@ -208,7 +209,8 @@ export function clientOver(transport: Transport, writing: Writing): ApiClient {
     transport,
     fence: writing.fence,
     resource: (type) => resourceClient(transport, type, writing),
-    withFence: (fence) => clientOver(transport, { ...writing, fence }),
+    withFence: (fence) =>
+      clientOver(isRenewableFence(fence) ? withFenceRenewal(transport) : transport, { ...writing, fence }),
     withBatchedWrites: () => clientOver(withBatchedWrites(transport), writing),
     close: () => transport.close(),
   };

@@ -60,7 +60,8 @@ export function createServiceAccountClient(options: ServiceAccountClientOptions)
     patch: (ref, patch, call) => send(call, () => transport.patch(ref, patch, call)),
     delete: (ref, body, call) => send(call, () => transport.delete(ref, body, call)),
   };
-  return clientOver(authenticated, { fieldManager, fence: issuer.fence });
+  const client = clientOver(authenticated, { fieldManager, fence: undefined });
+  return issuer.fence ? client.withFence(issuer.fence) : client;
 }
 
 async function requestToken(issuer: ApiClient, account: ObjectName, call: CallOptions): Promise<string> {

@@ -8,7 +8,7 @@ import { type KubeObject, leases } from '@flotilla/api';
 import { type Clock, OperatingError, type Running, createLogger, createTaskGroup, systemClock } from '@flotilla/base';
 import { Metrics, workQueueMetrics } from '@flotilla/base/metrics';
 import { type ApiClient, createApiClient } from '../client/client.ts';
-import { type LeaderTerm, createLeaderElector } from '../election/leader-elector.ts';
+import { type LeaderElectorOptions, type LeaderTerm, createLeaderElector } from '../election/leader-elector.ts';
 import { type LogSink, loggerOver } from '../log-sink.ts';
 import { clientMetrics } from '../monitoring/client-metrics.ts';
 import { unlessNotFound } from '../transport/errors.ts';
@@ -18,7 +18,7 @@ import { type ReconcilerOptions, reconcilerSetup } from './reconciler.ts';
 import { type ControllerSetup, runTerm } from './term.ts';
 
 /** The options that every controller has. */
-export interface ControllerOptions {
+export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replication' | 'endsTermOnExpiry'> {
   /**
    * Names the election, its Lease in `kube-system`, and the field manager. All replicas use the same name, and no other controller in
    * the cluster may use it. It must be a valid object name, such as `greeter`.
@@ -94,7 +94,9 @@ export async function runController<T extends KubeObject, Watched extends readon
       cleanups.push(() => server.close());
     }
     logger.info('waiting to lead', { election: name, identity });
-    await createLeaderElector({ client, name, identity, ttlSeconds, onStartedLeading, clock, logger }).run(signal);
+    const { replication, endsTermOnExpiry } = options;
+    const election = { name, identity, ttlSeconds, replication, endsTermOnExpiry };
+    await createLeaderElector({ ...election, client, onStartedLeading, clock, logger }).run(signal);
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {

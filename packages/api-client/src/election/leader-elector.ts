@@ -1,8 +1,8 @@
 /**
  * Runs something only while this process leads.
  *
- * A term begins when an election is won and ends when the lease is lost, a write answers `LeaderFenced`, the work
- * returns, or the elector is stopped. Its signal is aborted first, the work is awaited, and only then is the leadership
+ * A term begins when an election is won and ends when the leadership is lost, the work returns, or the elector is stopped. An
+ * expired lease ends a fenced term only if the leader can't win again before a rival does (`fenced-leadership.ts`). Its signal is aborted first, the work is awaited, and only then is the leadership
  * released and the next campaign begun. All writes of a term must go through the term's own client: it carries the
  * fence.
  *
@@ -21,7 +21,7 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
-import type { ElectionOptions, Leadership } from './election.ts';
+import type { ElectionOptions, Leadership, Replication } from './election.ts';
 import { isLeaderFenced, isUnimplemented } from '../transport/errors.ts';
 import { type LogSink, loggerOver } from '../log-sink.ts';
 import { fencedElection } from './fenced-election.ts';
@@ -29,7 +29,7 @@ import { plainElection } from './plain-election.ts';
 import type { Fence } from '../transport/transport.ts';
 
 export interface LeaderTerm {
-  /** Absent if the server does not support fencing. */
+  /** Absent if the server does not support fencing. Its fields change when the term continues after an expired lease. */
   readonly fence: Fence | undefined;
   /** The store revision that caches must have reached before anything is decided from them. */
   readonly electedRevision: number;
@@ -45,7 +45,18 @@ export interface LeaderElectorOptions {
   readonly name: string;
   /** The candidate's name, unique to each process. */
   readonly identity: string;
+  /** The lease's duration: how long after a leader's crash another candidate can take over. */
   readonly ttlSeconds: number;
+  /**
+   * With this option, a candidate that starts takes over at once from a leader with the same identity, which it takes for its dead
+   * predecessor; and a sole replica gets a lease of at least 90 s. Default: neither happens.
+   */
+  readonly replication?: Replication | undefined;
+  /**
+   * Ends the term as soon as its lease expires. Set it if the work has effects that no fence protects. Default: the work goes on, with
+   * its writes held back, for at most one more lease duration while the leader campaigns again.
+   */
+  readonly endsTermOnExpiry?: boolean | undefined;
   /** The work of a term: runs until its signal is aborted. An error other than `LeaderFenced` stops the elector. */
   onStartedLeading(term: LeaderTerm): Promise<void>;
   onStoppedLeading?(): void;
@@ -55,6 +66,7 @@ export interface LeaderElectorOptions {
 }
 
 export interface LeaderElector {
+  /** False while a leader whose lease has expired campaigns again. */
   readonly isLeader: boolean;
   /** Campaigns and leads repeatedly until the signal is aborted. Rejects if a term's work fails. */
   run(signal: AbortSignal): Promise<void>;
@@ -68,7 +80,7 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
   const electionOptions: ElectionOptions = { ...options, clock, randomness, logger };
   const { elections } = client.transport;
   let election = elections ? fencedElection(elections, electionOptions) : plainElection(electionOptions);
-  let isLeader = false;
+  let held: Leadership | undefined;
 
   const win = async (signal: AbortSignal): Promise<Leadership> => {
     try {
@@ -102,7 +114,7 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
 
   return {
     get isLeader() {
-      return isLeader;
+      return held !== undefined && !held.isInterrupted;
     },
     async run(signal) {
       while (!signal.aborted) {
@@ -111,12 +123,12 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
           throw error;
         });
         if (!leadership) return;
-        isLeader = true;
+        held = leadership;
         logger.info('leading', { election: name, identity, electedRevision: leadership.electedRevision });
         try {
           await lead(leadership, signal);
         } finally {
-          isLeader = false;
+          held = undefined;
           options.onStoppedLeading?.();
           await leadership.release();
         }

@@ -32,6 +32,8 @@ export interface Renewal {
 /** Methods that write take the term's client, which carries the fence. */
 export interface LeaseLock {
   isHeldByAnother(signal: AbortSignal): Promise<boolean>;
+  /** Reads the holder's identity. Returns undefined if there is no Lease. */
+  holder(signal: AbortSignal): Promise<string | undefined>;
   /** Acquires or renews the Lease. Returns undefined while another candidate holds it. */
   acquire(client: ApiClient, signal: AbortSignal): Promise<Acquisition | undefined>;
   /** Renews the Lease until it is lost or the signal is aborted, and resolves with the reason. Never rejects. */
@@ -86,6 +88,7 @@ export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
 
   return {
     isHeldByAnother: async (signal) => excludesUs(await read(signal)),
+    holder: async (signal) => (await read(signal))?.spec?.holderIdentity,
     acquire,
     async hold(client, { delayMs, deadlineMs }, released) {
       const expired = new AbortController();

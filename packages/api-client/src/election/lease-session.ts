@@ -4,13 +4,30 @@
  * The holder is conservative: the lease counts as lost one TTL after the last acknowledged keep-alive was *sent*. A
  * lost connection alone does not lose it.
  */
-import { type Clock, type Logger, messageOf, sleep, timeoutSignal, untilSharedMoment } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  type Timer,
+  messageOf,
+  sleep,
+  timeoutSignal,
+  untilSharedMoment,
+} from '@flotilla/base';
 import type { ElectionService } from '../transport/election-service.ts';
+import { type BackupRenewal, startBackupRenewal } from './backup-renewal.ts';
+import { longLeaseSeconds } from './election.ts';
 
 export interface LeaseSession {
   readonly lease: bigint;
+  /** The TTL that was asked for. The server may have granted a longer one. */
+  readonly requestedSeconds: number;
   /** Aborted, with the reason, when the lease is lost. */
   readonly signal: AbortSignal;
+  /**
+   * From now on a worker thread renews the lease whenever the main thread is too busy. A long lease needs no thread, and gets none.
+   * @param otherServers returns `host:port` of further API servers for that thread
+   */
+  renewWhileBusy(otherServers?: () => readonly string[]): void;
   /**
    * Stops the keep-alives and revokes the lease (best effort), and with it all keys that are attached to it. Never
    * rejects.
@@ -44,9 +61,17 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
     lost.abort(new Error(reason));
     stop.abort();
   };
-  const expireAt = (atMs: number) =>
-    clock.after(Math.max(0, atMs - clock.monotonicMs()), () => lose('no keep-alive response within the TTL'));
-  let expiry = expireAt(grantedMs + ttlMs);
+  let backup: BackupRenewal | undefined;
+  /** When the last keep-alive that was acknowledged on this thread was sent. */
+  let renewedMs = grantedMs;
+  const ageMs = (): number => clock.monotonicMs() - renewedMs;
+  const expireIn = (leftMs: number): Timer => clock.after(Math.max(0, leftMs), checkExpiry);
+  const checkExpiry = (): void => {
+    const leftMs = ttlMs - (backup?.ageMs() ?? ttlMs);
+    if (leftMs > 0) expiry = expireIn(leftMs);
+    else lose('no keep-alive response within the TTL');
+  };
+  let expiry = expireIn(ttlMs - ageMs());
 
   const keepAliveOnce = async (): Promise<void> => {
     const sentMs: number[] = [];
@@ -55,7 +80,9 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
       if (remaining <= 0) return lose('the lease expired');
       expiry.cancel();
       if (stop.signal.aborted) return;
-      expiry = expireAt((sentMs.shift() ?? grantedMs) + ttlMs);
+      renewedMs = sentMs.shift() ?? grantedMs;
+      backup?.renewed(ageMs());
+      expiry = expireIn(ttlMs - ageMs());
     }
   };
   const keepAlive = async (): Promise<void> => {
@@ -70,16 +97,30 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
   };
   const running = keepAlive();
 
+  const close = async (): Promise<void> => {
+    stop.abort();
+    expiry.cancel();
+    backup?.close();
+    await running;
+    // The server may still hold a lease that counts as lost here. Its keys would keep all candidates waiting until it expires.
+    await farewell(elections.revoke(lease, { signal: timeoutSignal(revokeTimeoutMs) }), logger);
+  };
+  let closing: Promise<void> | undefined;
+
   return {
     lease,
+    requestedSeconds: options.ttlSeconds,
     signal: lost.signal,
-    async close() {
-      stop.abort();
-      expiry.cancel();
-      await running;
-      // The server may still hold a lease that counts as lost here. Its keys would keep all candidates waiting until it expires.
-      await farewell(elections.revoke(lease, { signal: timeoutSignal(revokeTimeoutMs) }), logger);
+    renewWhileBusy(otherServers = () => []) {
+      const { access } = elections;
+      if (!access || ttlSeconds >= longLeaseSeconds) return;
+      const servers = () => {
+        const usual = access();
+        return [usual, ...otherServers().map((target) => ({ ...usual, target }))];
+      };
+      backup = startBackupRenewal({ lease, ttlMs, ageMs: ageMs(), servers, logger });
     },
+    close: () => (closing ??= close()),
   };
 }
 

@@ -5,25 +5,29 @@
 import { messageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { revisionOf } from '../client/keys.ts';
 import { isForbidden } from '../transport/errors.ts';
-import type { Election, ElectionOptions, Leadership } from './election.ts';
-import { type Acquisition, createLeaseLock } from './lease-object.ts';
+import { type Election, type ElectionOptions, type Leadership, leaseSecondsFor, untilReplicated } from './election.ts';
+import { type Acquisition, type LeaseLock, createLeaseLock } from './lease-object.ts';
 import { farewell, revokeTimeoutMs } from './lease-session.ts';
 
 export function plainElection(options: ElectionOptions): Election {
   const { client, name, ttlSeconds, clock, randomness, logger } = options;
-  const lock = createLeaseLock({ ...options, durationSeconds: ttlSeconds, isFenced: false });
   const retryMs = (ttlSeconds * 1000) / 5;
 
-  const leadershipOf = ({ lease }: Acquisition): Leadership => {
+  const leadershipOf = ({ lease }: Acquisition, lock: LeaseLock, durationSeconds: number): Leadership => {
     const stop = new AbortController();
-    const lost = lock.hold(client, { delayMs: () => retryMs, deadlineMs: (ttlSeconds * 1000 * 2) / 3 }, stop.signal);
+    const held = lock.hold(
+      client,
+      { delayMs: () => retryMs, deadlineMs: (durationSeconds * 1000 * 2) / 3 },
+      stop.signal,
+    );
     return {
       fence: undefined,
       electedRevision: revisionOf(lease.metadata.resourceVersion),
-      lost,
+      isInterrupted: false,
+      lost: durationSeconds > ttlSeconds ? Promise.race([held, untilReplicated(options, stop.signal)]) : held,
       async release() {
         stop.abort();
-        await lost;
+        await held;
         await farewell(lock.release(timeoutSignal(revokeTimeoutMs)), logger);
       },
     };
@@ -32,11 +36,13 @@ export function plainElection(options: ElectionOptions): Election {
   return {
     async win(signal) {
       logger.warn('the API server does not support fencing; using a plain Lease', { election: name });
+      const durationSeconds = leaseSecondsFor(options);
+      const lock = createLeaseLock({ ...options, durationSeconds, isFenced: false });
       for (;;) {
         signal.throwIfAborted();
         try {
           const acquired = await lock.acquire(client, signal);
-          if (acquired) return leadershipOf(acquired);
+          if (acquired) return leadershipOf(acquired, lock, durationSeconds);
         } catch (error) {
           // A missing permission does not go away by itself, so it is worth a warning.
           const level = isForbidden(error) ? 'warn' : 'debug';

@@ -6,7 +6,9 @@ import type { Fence } from '../transport/transport.ts';
 
 export interface MemoryElections extends ElectionService {
   holds(fence: Fence): boolean;
-  /** Ends a leader's lease, as if its keep-alives had stopped arriving. */
+  /** Ends a leader's lease, as if its keep-alives had stopped arriving. Without a rival, its term continues with a new fence. */
+  expireLease(name: string): void;
+  /** Ends a leader's lease and its term, as if another candidate had led for a moment. */
   deposeLeader(name: string): void;
   leader(name: string): string | undefined;
 }
@@ -30,6 +32,8 @@ export function createMemoryElections({ clock, tick, revision }: MemoryElections
   const leases = new Map<bigint, { readonly ttlSeconds: number; timer: Timer }>();
   const line: Candidacy[] = [];
   const watchers = new Set<() => void>();
+  /** The create revision of each election's last winner. */
+  const winners = new Map<string, number>();
   let nextLease = 1n;
 
   const changed = (): void => {
@@ -45,6 +49,11 @@ export function createMemoryElections({ clock, tick, revision }: MemoryElections
   const expireLater = (lease: bigint, ttlSeconds: number): Timer =>
     clock.after(ttlSeconds * 1000, () => expire(lease), { unref: true });
   const leaderOf = (name: string): Candidacy | undefined => line.find((one) => one.name === name);
+
+  const expireLease = (name: string): void => {
+    const leader = leaderOf(name);
+    if (leader) expire(leader.lease);
+  };
 
   const until = (condition: () => boolean, signal: AbortSignal | undefined): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -97,17 +106,21 @@ export function createMemoryElections({ clock, tick, revision }: MemoryElections
       await until(() => leaderOf(name) === candidacy || !line.includes(candidacy), signal);
       if (!line.includes(candidacy)) throw new OperatingError(apiUnreachable, 'election: session expired');
       const fence = { key: Buffer.from(key), createRevision: candidacy.createRevision };
-      return { fence, electedRevision: revision() };
+      const previousCreateRevision = winners.get(name) ?? 0;
+      winners.set(name, fence.createRevision);
+      return { fence, electedRevision: revision(), previousCreateRevision };
     },
     holds({ key, createRevision }) {
       const text = Buffer.from(key).toString();
       const candidacy = line.find((one) => one.key === text && one.createRevision === createRevision);
       return candidacy !== undefined && leaderOf(candidacy.name) === candidacy;
     },
+    expireLease,
     deposeLeader(name) {
-      const leader = leaderOf(name);
-      if (leader) expire(leader.lease);
+      winners.delete(name);
+      expireLease(name);
     },
     leader: (name) => leaderOf(name)?.identity,
+    readLeader: (name) => Promise.resolve(leaderOf(name)),
   };
 }

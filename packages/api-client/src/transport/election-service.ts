@@ -6,10 +6,12 @@ import { setImmediate as yieldTurn } from 'node:timers/promises';
 import {
   type CallOptions as RpcOptions,
   type Channel,
+  type ChannelTls,
   connectService,
   flotillaElectionService,
   flotillaLeaseService,
   fromId,
+  isRpcError,
   toId,
   toSafeInteger,
 } from '@flotilla/wire';
@@ -22,6 +24,16 @@ export interface CampaignResult {
   readonly fence: Fence;
   /** The store revision at which the candidate was seen to lead. All writes of earlier leaders precede it. */
   readonly electedRevision: number;
+  /** The create revision in the fence of the previous winner; 0 if there was none, or if the server does not know it. */
+  readonly previousCreateRevision: number;
+}
+
+/** Plain data with which another thread can call the same API server as the same user. */
+export interface GrpcAccess {
+  /** `host:port`. */
+  readonly target: string;
+  readonly tls?: ChannelTls | undefined;
+  readonly metadata?: Readonly<Record<string, string>> | undefined;
 }
 
 export interface ElectionService {
@@ -32,6 +44,10 @@ export interface ElectionService {
   keepAlive(lease: bigint, ticks: AsyncIterable<void>, options: CallOptions): AsyncIterable<number>;
   /** Resolves once this candidate leads. With the same lease it may be repeated after a lost connection. */
   campaign(candidate: Candidate, options: CallOptions): Promise<CampaignResult>;
+  /** Returns the candidate that leads an election, or undefined if the election has no candidates. */
+  readLeader(name: string, options: CallOptions): Promise<Candidate | undefined>;
+  /** Absent if the server can't be reached from another thread. */
+  readonly access?: () => GrpcAccess;
 }
 
 export interface Candidate {
@@ -48,11 +64,12 @@ export interface GrpcCalls {
   stream<T>(options: CallOptions, open: (rpc: RpcOptions) => AsyncIterable<T>): AsyncIterable<T>;
 }
 
-export function grpcElections(channel: Channel, calls: GrpcCalls): ElectionService {
+export function grpcElections(channel: Channel, calls: GrpcCalls, access: () => GrpcAccess): ElectionService {
   const leases = connectService(channel, flotillaLeaseService);
   const elections = connectService(channel, flotillaElectionService);
 
   return {
+    access,
     async grant(ttlSeconds, options) {
       const { ID, TTL } = await calls.unary(options, true, (rpc) => leases.LeaseGrant({ TTL: ttlSeconds }, rpc));
       return { lease: toId(ID), ttlSeconds: toSafeInteger(TTL) };
@@ -67,14 +84,27 @@ export function grpcElections(channel: Channel, calls: GrpcCalls): ElectionServi
     },
     async campaign({ name, identity, lease }, options) {
       const request = { name: Buffer.from(name), lease: fromId(lease), value: Buffer.from(identity) };
-      const { header, leader } = await calls.unary(options, false, (rpc) => elections.Campaign(request, rpc));
+      const { header, leader, previous_rev } = await calls.unary(options, false, (rpc) =>
+        elections.Campaign(request, rpc),
+      );
       assert(leader !== null && leader !== undefined, 'a won campaign names its leader key');
       // The server has sent a bookmark on each of the winner's watches. Those that came in the same read are still on their way to the caches.
       await yieldTurn();
       return {
         fence: { key: Uint8Array.from(leader.key ?? []), createRevision: toSafeInteger(leader.rev) },
         electedRevision: toSafeInteger(header?.revision),
+        previousCreateRevision: toSafeInteger(previous_rev),
       };
+    },
+    async readLeader(name, options) {
+      const found = await calls.unary(options, true, (rpc) =>
+        elections.Leader({ name: Buffer.from(name) }, rpc).catch((error: unknown) => {
+          if (isRpcError(error) && error.message.includes('election: no leader')) return undefined;
+          throw error;
+        }),
+      );
+      const kv = found?.kv;
+      return kv ? { name, identity: Buffer.from(kv.value ?? []).toString(), lease: toId(kv.lease) } : undefined;
     },
   };
 }

@@ -103,7 +103,7 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
 
   return {
     protocol: () => 'grpc',
-    elections: grpcElections(channel, calls),
+    elections: grpcElections(channel, calls, () => ({ target, tls, ...credentials() })),
     async discover(options) {
       const { documents } = await calls.unary(options, true, (rpc) => resources.Discover({}, rpc));
       return documents.map(parseJson);

@@ -3,7 +3,7 @@
  *
  * The rule. A write with a fence happens only if, at that revision of the store,
  *   1. the fence's key exists with the fence's create revision,
- *   2. no candidate of that election is older, so the key is the leader's, and
+ *   2. the election's last recorded winner has that create revision, so the key is the leader's, and
  *   3. the key's lease was granted by the writer's own identity. A controller's ServiceAccount writes for the controller manager.
  * A write of a built-in component or an add-on without a fence happens only if its identity stands in no election (no key below its
  * campaigns prefix). Any other identity may be shared, as by a controller on a laptop and kubectl, so it may always write without a fence.
@@ -16,7 +16,7 @@ import { type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import { controllerAccounts, controllerManager } from '../authorization/bootstrap/bindings.ts';
 import { type Requester, electionIdentity } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
-import { campaignsPrefix, electionPrefix, leaseOwnerKey, parseCandidateKey } from './keys.ts';
+import { campaignsPrefix, lastWinnerKey, leaseOwnerKey, parseCandidateKey } from './keys.ts';
 
 /** The fence that a leader's write carries. */
 export interface Fence {
@@ -48,12 +48,10 @@ const candidateAt = memoized(64, (key: string) => {
   const candidate = parseCandidateKey(key);
   if (!candidate) throw badRequest(`the fence's key ${JSON.stringify(key)} is not the key of a candidate`);
   const ownerKey = Buffer.from(leaseOwnerKey(candidate.lease));
-  const candidates = prefixRange(Buffer.from(electionPrefix(candidate.name)));
-  const probes: Guard['probes'] = [
-    { sortTarget: 'create', sortOrder: 'ascend', limit: 1, ...candidates },
-    { key: ownerKey },
-  ];
-  return { name: candidate.name, key: Buffer.from(key), ownerKey, candidates, probes };
+  const winnerKey = Buffer.from(lastWinnerKey(candidate.name));
+  const ownKey = Buffer.from(key);
+  const probes: Guard['probes'] = [{ key: ownKey, keysOnly: true }, { key: winnerKey }, { key: ownerKey }];
+  return { name: candidate.name, key: ownKey, ownerKey, winnerKey, probes };
 });
 
 const noCampaigns = memoized(64, (identity: string): Pick<Guard, 'compares' | 'probes'> => {
@@ -66,17 +64,17 @@ const noCampaigns = memoized(64, (identity: string): Pick<Guard, 'compares' | 'p
 
 function leads(identity: string, { key, createRevision }: Fence, { resource, name }: FencedWrite): Guard {
   const candidate = candidateAt(key);
-  const { ownerKey, candidates, probes } = candidate;
+  const { ownerKey, winnerKey, probes } = candidate;
+  const winner = String(createRevision);
   return {
     compares: [
       { key: candidate.key, target: 'createRevision', result: 'equal', operand: createRevision },
-      { target: 'createRevision', result: 'greater', operand: createRevision - 1, ...candidates },
+      { key: winnerKey, target: 'value', result: 'equal', operand: winner },
       { key: ownerKey, target: 'value', result: 'equal', operand: identity },
     ],
     probes,
-    verdict([candidatesFound, ownerFound]) {
-      const leader = candidatesFound?.[0];
-      const holds = leader?.createRevision === createRevision && textOf(leader.key) === key;
+    verdict([keyFound, winnerFound, ownerFound]) {
+      const holds = keyFound?.[0]?.createRevision === createRevision && textOf(winnerFound?.[0]?.value) === winner;
       if (holds && textOf(ownerFound?.[0]?.value) === identity) return 'held';
       throw leaderFenced(resource, name, candidate.name);
     },

@@ -1,12 +1,13 @@
 /**
- * The keys of elections in the store. All three kinds of key are attached to the lease, so they vanish together with
- * it.
+ * The keys of elections in the store. The first three kinds of key are attached to the lease, so they vanish together with
+ * it. The last one stays, so that the next winner learns who led before it.
  *
  * | key                                              | value    | says                                |
  * | ------------------------------------------------ | -------- | ----------------------------------- |
  * | `/flotilla/leases/<lease>`                       | identity | who granted the lease               |
  * | `/flotilla/elections/<name>/<lease>`             | proposal | a candidate; the oldest one leads   |
  * | `/flotilla/campaigns/<identity>/<name>/<lease>`  | empty    | which elections an identity is in   |
+ * | `/flotilla/leaders/<name>`                       | revision | the last winner's create revision   |
  */
 import { RpcError, StatusCode } from '@flotilla/wire';
 
@@ -35,6 +36,10 @@ export function electionPrefix(name: string): string {
 
 export function candidateKey(name: string, lease: bigint): string {
   return electionPrefix(name) + leaseHex(lease);
+}
+
+export function lastWinnerKey(name: string): string {
+  return `/flotilla/leaders/${name}`;
 }
 
 export function leaseOwnerKey(lease: string): string {

@@ -20,7 +20,7 @@ import { electionIdentity } from '../request/user.ts';
 import type { FilteredCalls, NonResourceRequest } from './filtered-calls.ts';
 import type { StoreWatch } from '../cache/store-watch.ts';
 import type { StandingWatches } from '../registry/standing-watches.ts';
-import { campaignKey, candidateKey, electionName, electionPrefix } from '../elections/keys.ts';
+import { campaignKey, candidateKey, electionName, electionPrefix, lastWinnerKey } from '../elections/keys.ts';
 import { checkOwner, headerOf, limitsOf, storeCall } from './lease-service.ts';
 
 interface Candidate {
@@ -59,6 +59,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
         }
         return {
           header: headerOf(elected.header),
+          previous_rev: elected.previousCreateRevision,
           leader: { name: request.name, key: Buffer.from(candidate.key), rev: createRevision, lease: request.lease },
         };
       }),
@@ -159,26 +160,61 @@ async function enter(
   return existing.createRevision;
 }
 
-/** The response that showed the candidate to be the oldest; undefined if the caller disconnected first. */
+interface Victory {
+  readonly header: RangeResponse['header'];
+  /** The create revision of the previous winner's key, or 0. */
+  readonly previousCreateRevision: number;
+}
+
+/** Waits until the candidate is the oldest one. Returns undefined if the caller disconnected first. */
 async function awaitElection(
   { client, storeWatch, standing }: ElectionOptions,
-  { identity, name, key }: Candidate,
+  candidate: Candidate,
   createRevision: number,
   context: CallContext,
-): Promise<RangeResponse | undefined> {
+): Promise<Victory | undefined> {
+  const { identity, name, key } = candidate;
   for await (const _ of prefixChanges(storeWatch, electionPrefix(name), context.signal)) {
     const found = await storeCall(() =>
       client.kv.range({ ...prefixRange(electionPrefix(name)), sortTarget: 'create', sortOrder: 'ascend' }),
     );
     const own = found.kvs.find((kv) => Buffer.from(kv.key).toString() === key);
-    if (own?.createRevision !== createRevision) {
-      throw new RpcError(StatusCode.FAILED_PRECONDITION, 'election: session expired');
-    }
+    if (own?.createRevision !== createRevision) throw sessionExpired();
     if (found.kvs[0] !== own) continue;
-    if (await storeWatch.reached(found.header.revision, context.signal)) await standing.bookmark(identity);
-    return context.signal.aborted ? undefined : found;
+    const sendBookmarks = async (): Promise<void> => {
+      if (await storeWatch.reached(found.header.revision, context.signal)) await standing.bookmark(identity);
+    };
+    const [previousCreateRevision] = await Promise.all([
+      recordWinner(client, candidate, createRevision),
+      sendBookmarks(),
+    ]);
+    return context.signal.aborted ? undefined : { header: found.header, previousCreateRevision };
   }
   return undefined;
+}
+
+/**
+ * Makes the fence of the oldest candidate valid. No fence is valid without this record, so the records list everyone who could write.
+ * @returns the create revision of the previous winner's key, or 0
+ */
+async function recordWinner(client: EtcdClient, { name, key }: Candidate, createRevision: number): Promise<number> {
+  const record = lastWinnerKey(name);
+  const { succeeded, responses } = await storeCall(() =>
+    client.kv.txn({
+      compare: [{ key, target: 'createRevision', result: 'equal', operand: createRevision }],
+      success: [
+        { type: 'range', key: record },
+        { type: 'put', key: record, value: String(createRevision) },
+      ],
+    }),
+  );
+  if (!succeeded) throw sessionExpired();
+  const previous = responses[0]?.type === 'range' ? responses[0].kvs[0] : undefined;
+  return previous ? Number(Buffer.from(previous.value).toString()) : 0;
+}
+
+function sessionExpired(): RpcError {
+  return new RpcError(StatusCode.FAILED_PRECONDITION, 'election: session expired');
 }
 
 async function withdraw(

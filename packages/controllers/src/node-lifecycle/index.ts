@@ -12,6 +12,7 @@ import { markPod } from '../pod/removal.ts';
 import { isReady } from '../pod/state.ts';
 import { readyOf, unknownConditions } from './conditions.ts';
 import { createHeartbeats, nodeLeaseNamespace } from './heartbeats.ts';
+import { watchOwnOutages } from './own-outages.ts';
 import { hasEvictingTaint, wantedTaints } from './taints.ts';
 import { type Zones, createZones, zoneOf } from './zones.ts';
 
@@ -27,7 +28,15 @@ export const nodeLifecycleController: ControllerDefinition = {
     const graceMsOf = ({ metadata }: Node): number =>
       Math.max(settings.nodeMonitorGraceSeconds, cachedLease(context, metadata.name)?.spec?.leaseDurationSeconds ?? 0) *
       1000;
-    const silenceMsOf = (node: Node): number => heartbeats.silenceMs(node, cachedLease(context, node.metadata.name));
+    const outages = watchOwnOutages({
+      clock,
+      graceMs: settings.nodeMonitorGraceSeconds * 1000,
+      fence: context.manager.fence,
+    });
+    atEnd(() => outages.close());
+    const silenceMsWith = (node: Node, lease: Lease | undefined): number =>
+      Math.min(heartbeats.silenceMs(node, lease), outages.msSinceLast());
+    const silenceMsOf = (node: Node): number => silenceMsWith(node, cachedLease(context, node.metadata.name));
     const zones = createZones({
       nodes: () => caches.of(nodes).list(),
       isLate: (node) => silenceMsOf(node) >= graceMsOf(node) / 2,
@@ -50,8 +59,10 @@ export const nodeLifecycleController: ControllerDefinition = {
       const { name } = node.metadata;
       const graceMs = graceMsOf(node);
       if (silenceMsOf(node) < graceMs) return false;
-      const [fresh, lease] = await Promise.all([freshNode(context, name, signal), freshLease(context, name, signal)]);
-      return fresh !== undefined && heartbeats.silenceMs(fresh, lease) >= graceMs;
+      const [fresh, lease] = await outages.read(() =>
+        Promise.all([freshNode(context, name, signal), freshLease(context, name, signal)]),
+      );
+      return fresh !== undefined && silenceMsWith(fresh, lease) >= graceMs;
     };
 
     return async (name, signal) => {

@@ -1,0 +1,103 @@
+/**
+ * Renews a leader's lease from a worker thread while the main thread is too busy to do so: see `renewal-thread.ts`. All leases of a
+ * process share one thread, which exists only while the process leads.
+ */
+import { Worker } from 'node:worker_threads';
+import { type Logger, type Timer, answerProgressProbes, messageOf, systemClock } from '@flotilla/base';
+import type { GrpcAccess } from '../transport/election-service.ts';
+import { type RenewalOrder, createRenewalTimes, msSinceRenewal, recordRenewal } from './renewal-order.ts';
+
+export interface BackupRenewal {
+  /** Tells the thread that the main thread has renewed the lease, with a request that it sent `ageMs` ago. */
+  renewed(ageMs: number): void;
+  /** Milliseconds since either thread sent the last successful renewal. */
+  ageMs(): number;
+  close(): void;
+}
+
+export interface BackupRenewalOptions {
+  readonly lease: bigint;
+  readonly ttlMs: number;
+  /** Milliseconds since the last successful renewal was sent. */
+  readonly ageMs: number;
+  /** Returns the API servers to try. It is called again at each renewal, because tokens and servers change. */
+  readonly servers: () => readonly GrpcAccess[];
+  readonly logger: Logger;
+}
+
+interface RenewalThread {
+  readonly worker: Worker;
+  /** The logger of each lease that the thread looks after. */
+  readonly loggers: Map<bigint, Logger>;
+  idleTimer?: Timer;
+}
+
+/** A leader that has lost its lease on a slow machine needs the thread again at once, and starting one is costly there. */
+const idleMs = 30_000;
+
+let shared: RenewalThread | undefined;
+
+/** Returns undefined, with a warning, if this process can't start a thread. */
+export function startBackupRenewal(options: BackupRenewalOptions): BackupRenewal | undefined {
+  const { lease, ttlMs, servers, logger } = options;
+  let thread: RenewalThread;
+  try {
+    thread = shared ??= startThread();
+  } catch (error) {
+    warnOfMissingThread(logger, error);
+    return undefined;
+  }
+  thread.idleTimer?.cancel();
+  thread.loggers.set(lease, logger);
+  const times = createRenewalTimes();
+  const post = (order: RenewalOrder): void => thread.worker.postMessage(order);
+  let postedServers = '';
+  const renewed = (ageMs: number): void => {
+    recordRenewal(times, 'main', ageMs);
+    const current = servers();
+    const summary = JSON.stringify(current.map(({ target, metadata }) => [target, metadata]));
+    if (summary !== postedServers) post({ type: 'renew', lease, ttlMs, times, servers: current });
+    postedServers = summary;
+  };
+  renewed(options.ageMs);
+  return {
+    renewed,
+    ageMs: () => msSinceRenewal(times),
+    close() {
+      post({ type: 'forget', lease });
+      thread.loggers.delete(lease);
+      if (thread.loggers.size === 0) thread.idleTimer = systemClock.after(idleMs, () => stop(thread), { unref: true });
+    },
+  };
+}
+
+function startThread(): RenewalThread {
+  const probes = answerProgressProbes();
+  const worker = new Worker(new URL('./renewal-thread.js', import.meta.url), {
+    workerData: probes,
+    transferList: [probes],
+    execArgv: [],
+    resourceLimits: { maxYoungGenerationSizeMb: 2 },
+  });
+  const thread: RenewalThread = { worker, loggers: new Map() };
+  worker.on('message', ({ lease, reason }: { readonly lease: bigint; readonly reason: string }) =>
+    thread.loggers.get(lease)?.debug('the renewal thread failed to renew the lease', { reason }),
+  );
+  worker.on('error', (error) => {
+    for (const logger of thread.loggers.values()) warnOfMissingThread(logger, error);
+    stop(thread);
+  });
+  worker.unref();
+  return thread;
+}
+
+function stop(thread: RenewalThread): void {
+  if (shared === thread) shared = undefined;
+  void thread.worker.terminate();
+}
+
+function warnOfMissingThread(logger: Logger, error: unknown): void {
+  logger.warn('the renewal thread is not running, so the lease expires if this process is busy for its duration', {
+    reason: messageOf(error),
+  });
+}

@@ -1,0 +1,33 @@
+/** The messages and the memory that the main thread shares with the renewal thread. */
+import type { GrpcAccess } from '../transport/election-service.ts';
+
+/** When each thread sent its last successful renewal, in nanoseconds of `process.hrtime`, which all threads share. */
+type RenewalTimes = BigInt64Array;
+
+export interface LeaseToRenew {
+  readonly lease: bigint;
+  readonly ttlMs: number;
+  readonly times: RenewalTimes;
+  readonly servers: readonly GrpcAccess[];
+}
+
+/** A second `renew` for the same lease replaces its servers. */
+export type RenewalOrder =
+  | ({ readonly type: 'renew' } & LeaseToRenew)
+  | { readonly type: 'forget'; readonly lease: bigint };
+
+const slots = { main: 0, worker: 1 } as const;
+
+export function createRenewalTimes(): RenewalTimes {
+  return new BigInt64Array(new SharedArrayBuffer(2 * BigInt64Array.BYTES_PER_ELEMENT));
+}
+
+/** @param ageMs how long ago the renewal was sent */
+export function recordRenewal(times: RenewalTimes, thread: keyof typeof slots, ageMs: number): void {
+  Atomics.store(times, slots[thread], process.hrtime.bigint() - BigInt(Math.ceil(ageMs * 1e6)));
+}
+
+export function msSinceRenewal(times: RenewalTimes): number {
+  const now = process.hrtime.bigint();
+  return Math.min(...Object.values(slots).map((slot) => Number(now - Atomics.load(times, slot)) / 1e6));
+}

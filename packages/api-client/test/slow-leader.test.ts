@@ -1,0 +1,189 @@
+/** A slow machine costs a leader its lease, but not its term, unless another candidate has led meanwhile. */
+import { configMaps, leases } from '@flotilla/api';
+import { type ApiClient, type LeaderElectorOptions, createMemoryServer } from '@flotilla/api-client';
+import { createManualClock, markHandled } from '@flotilla/base';
+import t, { type Test } from 'tap';
+import { type Candidate, configMap, startCandidate } from './support/candidates.ts';
+
+const election = 'kube-test';
+const fenced = { name: 'ApiError', reason: 'LeaderFenced' };
+const leaseName = { namespace: 'kube-system', name: election };
+
+function setUp(t: Test) {
+  const clock = createManualClock();
+  const server = createMemoryServer({ clock });
+  const candidates: Candidate[] = [];
+  t.teardown(async () => {
+    for (const { stop } of candidates) stop.abort();
+    await clock.advance(2000);
+    await Promise.all(candidates.map(({ running }) => running));
+  });
+  const start = async (identity: string, options: Partial<LeaderElectorOptions> = {}): Promise<Candidate> => {
+    const candidate = startCandidate(clock, { client: server.client(), identity, ...options });
+    candidates.push(candidate);
+    await clock.advance(10);
+    return candidate;
+  };
+  /** A client that records the TTLs it asks for. While `link.isCut`, it gets no new lease. */
+  const observedClient = () => {
+    const [client, { elections }] = [server.client(), server];
+    const link = { isCut: false, grants: [] as number[] };
+    const grant: typeof elections.grant = (ttlSeconds, options) => {
+      if (link.isCut) return Promise.reject(new Error('the connection was reset'));
+      link.grants.push(ttlSeconds);
+      return elections.grant(ttlSeconds, options);
+    };
+    return { link, client: { ...client, transport: { ...client.transport, elections: { ...elections, grant } } } };
+  };
+  return { clock, server, start, observedClient };
+}
+
+function termClient({ terms }: Candidate): ApiClient {
+  if (!terms[0]) throw new Error('the candidate has never led');
+  return terms[0].client;
+}
+
+/** Starts a write whose failure is examined later. */
+function write(client: ApiClient, name: string): Promise<unknown> {
+  const written = client.resource(configMaps).create(configMap(name));
+  markHandled(written);
+  return written;
+}
+
+t.test('a leader whose lease expired without a rival continues its term with a new fence', async (t) => {
+  const { clock, server, start } = setUp(t);
+  const a = await start('a');
+  const client = termClient(a);
+  const oldFence = { key: client.fence?.key ?? Buffer.of(), createRevision: client.fence?.createRevision ?? 0 };
+  server.elections.expireLease(election);
+  const batching = client.withBatchedWrites();
+  const writes = [write(client, 'alone'), write(batching, 'first'), write(batching, 'second')];
+  await clock.advance(10);
+  await t.resolves(Promise.all(writes), 'the writes that met the old fence were sent again');
+  t.match(a, { terms: { length: 1, 0: { signal: { aborted: false } } }, elector: { isLeader: true } });
+  t.ok((client.fence?.createRevision ?? 0) > oldFence.createRevision);
+  await t.rejects(write(server.client().withFence(oldFence), 'late'), fenced);
+
+  server.elections.expireLease(election);
+  await clock.advance(60_000);
+  t.match([a.terms.length, server.elections.leader(election)], [1, 'a'], 'an idle leader notices an expiry too');
+});
+
+t.test('the term ends, and its held writes fail, if a rival has led in between and is gone again', async (t) => {
+  const rivals = {
+    'with a fence, and without touching the Lease object': async ({
+      server: { elections },
+    }: ReturnType<typeof setUp>) => {
+      const { lease } = await elections.grant(5, {});
+      await elections.campaign({ name: election, identity: 'rival', lease }, {});
+      await elections.revoke(lease, {});
+    },
+    'without a fence': async ({ server }: ReturnType<typeof setUp>) => {
+      const lock = server.client().resource(leases);
+      const held = await lock.get(leaseName);
+      await lock.update({ ...held, spec: { holderIdentity: '', leaseTransitions: 1 } });
+    },
+  };
+  for (const [kind, leadBriefly] of Object.entries(rivals)) {
+    await t.test(kind, async (t) => {
+      const world = setUp(t);
+      const { clock, server, start, observedClient } = world;
+      const { link, client } = observedClient();
+      const a = await start('a', { client });
+      link.isCut = true;
+      server.elections.expireLease(election);
+      const held = write(termClient(a), 'decided-before-the-rival');
+      await clock.advance(10);
+      t.equal(a.elector.isLeader, false, 'it does not claim to lead while it campaigns');
+      await leadBriefly(world);
+      link.isCut = false;
+      await clock.advance(2000);
+      await t.rejects(held, fenced);
+      t.same(
+        a.terms.map(({ signal }) => signal.aborted),
+        [true, false],
+      );
+    });
+  }
+});
+
+t.test('a leader that cannot campaign ends its term after one lease duration', async (t) => {
+  const { clock, server, start, observedClient } = setUp(t);
+  const { link, client } = observedClient();
+  const a = await start('a', { client });
+  link.isCut = true;
+  server.elections.expireLease(election);
+  const held = write(termClient(a), 'held');
+  await clock.advance(4900);
+  t.equal(a.terms[0]?.signal.aborted, false);
+  await clock.advance(200);
+  t.equal(a.terms[0]?.signal.aborted, true);
+  await t.rejects(held, fenced);
+});
+
+t.test('with endsTermOnExpiry an expired lease ends the term', async (t) => {
+  const { clock, server, start } = setUp(t);
+  const a = await start('a', { endsTermOnExpiry: true });
+  server.elections.expireLease(election);
+  await clock.advance(2000);
+  t.equal(a.terms[0]?.signal.aborted, true);
+});
+
+t.test('a leader that was too slow to renew the Lease object stays ahead of its standby', async (t) => {
+  const { clock, server, start } = setUp(t);
+  const [a, b] = [await start('a'), await start('b')];
+  server.intercept = ({ verb }) => {
+    if (verb === 'update' && a.elector.isLeader) throw new Error('too slow');
+  };
+  await clock.advance(60_000);
+  t.same([a.terms.length, b.terms.length, a.elector.isLeader], [1, 0, true]);
+});
+
+t.test('a sole replica has a long lease, and a short one once it has a peer', async (t) => {
+  const { clock, start, observedClient } = setUp(t);
+  const { link, client } = observedClient();
+  let isSole = true;
+  const a = await start('a', { client, replication: { isSoleReplica: () => isSole } });
+  await clock.advance(100_000);
+  t.same(link.grants, [90]);
+  isSole = false;
+  await clock.advance(2200);
+  t.same(link.grants, [90, 5]);
+  t.same([a.terms.length, a.elector.isLeader], [1, true]);
+});
+
+t.test('over REST a sole replica has a long Lease too, and steps down to take a short one', async (t) => {
+  const { clock, server, start } = setUp(t);
+  const seconds = async () => (await server.client().resource(leases).get(leaseName)).spec?.leaseDurationSeconds;
+  let isSole = true;
+  const replication = { isSoleReplica: () => isSole };
+  const a = await start('a', { client: server.client({ elections: false }), replication });
+  t.equal(await seconds(), 90);
+  isSole = false;
+  await clock.advance(2200);
+  t.same([await seconds(), a.terms.length], [5, 2]);
+});
+
+t.test('a replica takes over at once from its own dead predecessor, and from nobody else', async (t) => {
+  for (const [dead, takesOver] of [
+    ['a', true],
+    ['b', false],
+  ] as const) {
+    const { server, start } = setUp(t);
+    const { lease } = await server.elections.grant(90, {});
+    await server.elections.campaign({ name: election, identity: dead, lease }, {});
+    const a = await start('a', { replication: { isSoleReplica: () => true } });
+    t.equal(a.elector.isLeader, takesOver, `the dead leader is ${dead}`);
+  }
+});
+
+t.test('two live processes with one identity do not depose each other for ever', async (t) => {
+  const { clock, start } = setUp(t);
+  const replication = { isSoleReplica: () => false };
+  const [first, second] = [await start('a', { replication }), await start('a', { replication })];
+  await clock.advance(60_000);
+  t.same(
+    [first.terms.length, first.elector.isLeader, second.terms.length, second.elector.isLeader],
+    [1, false, 1, true],
+  );
+});

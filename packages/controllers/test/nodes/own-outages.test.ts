@@ -1,0 +1,34 @@
+import { type Clock, createManualClock, sleep } from '@flotilla/base';
+import t from 'tap';
+import { watchOwnOutages } from '../../dist/node-lifecycle/own-outages.js';
+
+const graceMs = 8000;
+
+t.test('a pause of more than half the grace period is an outage', async (t) => {
+  const manual = createManualClock();
+  let pausedMs = 0;
+  const clock: Clock = { ...manual, monotonicMs: () => manual.monotonicMs() + pausedMs };
+  const outages = watchOwnOutages({ clock, graceMs, fence: undefined });
+  await manual.advance(60_000);
+  pausedMs += 1000;
+  t.equal(outages.msSinceLast(), Infinity);
+  pausedMs += 4100;
+  t.equal(outages.msSinceLast(), 0);
+  await manual.advance(9000);
+  t.equal(outages.msSinceLast(), 9000);
+  outages.close();
+});
+
+t.test('a read that fails or is slow is an outage, and a quick one is not', async (t) => {
+  const clock = createManualClock();
+  const outages = watchOwnOutages({ clock, graceMs, fence: undefined });
+  const readFor = (ms: number) => Promise.all([outages.read(() => sleep(clock, ms)), clock.advance(ms)]);
+  await readFor(100);
+  t.equal(outages.msSinceLast(), Infinity);
+  await readFor(2100);
+  t.equal(outages.msSinceLast(), 0);
+  await clock.advance(1000);
+  await t.rejects(outages.read(() => Promise.reject(new Error('unreachable'))));
+  t.equal(outages.msSinceLast(), 0);
+  outages.close();
+});
