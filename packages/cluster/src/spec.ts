@@ -174,7 +174,7 @@ export interface ClusterDns {
 }
 
 export interface Timings {
-  /** Longest time that a dead scheduler or controller manager stays the leader. */
+  /** Longest time that a dead scheduler or controller manager stays the leader, if it has other replicas. */
   readonly electionTtlSeconds: number;
   /** A node whose last heartbeat is older is NotReady. */
   readonly monitorGraceSeconds: number;

@@ -45,6 +45,11 @@ async function optionsOf(plans: readonly ComponentPlan[], name: string): Promise
   return daemonOptions(component, { ...plan, options: JSON.parse(JSON.stringify(plan.options)) as object }, {});
 }
 
+void t.test('only a component with one replica is told that it is the sole one', async (t) => {
+  t.match(await optionsOf(planned, 'controllers-1'), { 'leader-elect-sole-replica': true });
+  t.match(await optionsOf(planned, 'scheduler-1'), { 'leader-elect-sole-replica': false });
+});
+
 void t.test('a config becomes a process for each daemon, and a proxy for each kubelet', (t) => {
   t.same(daemonsOf(planned), [
     'brain b1',

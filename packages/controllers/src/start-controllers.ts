@@ -1,5 +1,5 @@
 /** The component: campaigns, and runs all controllers while it leads. */
-import { type ApiClient, type LeaderTerm, createLeaderElector } from '@flotilla/api-client';
+import { type ApiClient, type LeaderTerm, createLeaderElector, type Replication } from '@flotilla/api-client';
 import {
   type Clock,
   type Logger,
@@ -34,6 +34,8 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
     /** False: the controllers run at once, and their writes carry no fence. Default: true. */
     readonly isEnabled?: boolean;
     readonly ttlSeconds?: number | undefined;
+    /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+    readonly replication?: Replication | undefined;
     /** The election's name, and that of its Lease in kube-system. Default: `kube-controller-manager`. */
     readonly name?: string;
   };
@@ -90,6 +92,7 @@ export async function startControllers(options: ControllersOptions): Promise<Run
     name,
     identity,
     ttlSeconds,
+    replication: leaderElection.replication,
     clock,
     randomness,
     logger,

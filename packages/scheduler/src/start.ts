@@ -13,6 +13,7 @@ import {
   createLeaderElector,
   sharingParts,
   withoutManagedFields,
+  type Replication,
 } from '@flotilla/api-client';
 import {
   type Clock,
@@ -40,6 +41,8 @@ export interface StartSchedulerOptions {
   readonly identity: string;
   /** Seconds after a leader's death until another may take over. Default: the configuration's value, or 15. */
   readonly leaseTtlSeconds?: number | undefined;
+  /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+  readonly replication?: Replication | undefined;
   /** Default: one profile, `default-scheduler`, with the default plugins. */
   readonly configuration?: SchedulerConfiguration | undefined;
   readonly metrics?: SchedulerMetrics | undefined;
@@ -97,6 +100,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
     name: election,
     identity,
     ttlSeconds: leaseTtlSeconds,
+    replication: options.replication,
     clock,
     randomness,
     logger,

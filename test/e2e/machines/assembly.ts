@@ -29,6 +29,26 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
     t.match(await worker.host.flotilla('get', 'nodes'), { code: 1, stderr: /a worker has no administrator's/ });
   });
 
+  await t.test("the first server's long leases became short ones when it got peers", async (t) => {
+    const script = `eval "$(flotilla endpoints)"
+      store() { etcdctl --endpoints "https://$FLOTILLA_STORE_ENDPOINT" --cacert "$FLOTILLA_STORE_CACERT" \\
+        --cert "$FLOTILLA_STORE_CERT" --key "$FLOTILLA_STORE_KEY" "$@"; }
+      for key in $(store get --prefix --keys-only /flotilla/elections/kube-); do store lease timetolive "$(basename "$key")"; done`;
+    await eventually('all six candidates have leases of 4 s', async () => {
+      const granted = (await a.host.sh(script)).match(/granted with TTL\(\d+s\)/g) ?? [];
+      return granted.length === 6 && granted.every((one) => one.endsWith('(4s)'));
+    });
+    t.match(await a.host.sh(`cat ${stateDirectory}/logs/*.log`), 'a second replica needs a short lease');
+  });
+
+  await t.test('`flotilla endpoints` leads to the API server of a server, and refuses a worker', async (t) => {
+    const script = `eval "$(flotilla endpoints)"
+      curl -sS --cacert "$FLOTILLA_API_CACERT" --cert "$FLOTILLA_API_CERT" --key "$FLOTILLA_API_KEY" \\
+        --connect-to "::$FLOTILLA_API_ENDPOINT" "https://$FLOTILLA_API_SERVER_NAME/api/v1/nodes"`;
+    t.match(await servers[1].host.sh(script), '"NodeList"');
+    t.match(await worker.host.flotilla('endpoints'), { code: 1, stderr: /run this on a server/ });
+  });
+
   await t.test('a command without sudo, or on the wrong machine, says so', async (t) => {
     const asUser = ['env', '--chdir=/', 'setpriv', '--reuid=65533', '--regid=65533', '--clear-groups'];
     for (const args of [['status'], ['image', 'load', 'web.tar']]) {

@@ -1,6 +1,6 @@
 /** The controller of the add-on. Several may run; one leads, and its writes carry the fence of its term. */
 import type { KubeObject, Pod } from '@flotilla/api';
-import { type ApiClient, keyOf } from '@flotilla/api-client';
+import { type ApiClient, keyOf, type Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
 import { type Clock, type Logger, type Running, messageOf, silentLogger, sleep } from '@flotilla/base';
 import { type PerResource, amountsIn, perResource } from '../resources.ts';
@@ -18,6 +18,8 @@ export interface CapacityControllerOptions {
   readonly identity: string;
   /** Default: 15. */
   readonly leaseTtlSeconds?: number | undefined;
+  /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+  readonly replication?: Replication | undefined;
   readonly logger?: Logger;
   readonly clock?: Clock;
 }

@@ -15,15 +15,18 @@ import { isAddonOff } from './addon-watch.ts';
 import { startWithClient } from './api-client.ts';
 import { type Component, adminApi } from './component.ts';
 import { ensure } from './ensure-object.ts';
+import { type ReplicaSettings, createReplication } from './replication.ts';
 
 export interface CapacityOptions extends Pick<addon.CapacityControllerOptions, 'identity' | 'leaseTtlSeconds'> {
   readonly kubeconfig: string;
   /** The user of that kubeconfig. */
   readonly userName: string;
+  readonly replicas: ReplicaSettings;
 }
 
 export const capacity: Component<CapacityOptions> = {
-  async start({ kubeconfig, userName, ...options }, context) {
+  async start({ kubeconfig, userName, replicas, ...settings }, context) {
+    const options = { ...settings, replication: createReplication(replicas) };
     const [admin, logger] = [adminApi(context), context.logger()];
     for (const wanted of installation(userName)) await ensure(admin, wanted);
     const clientOptions = {

@@ -18,15 +18,18 @@ import type { WantedObject } from '../trust/objects.ts';
 import { startWithClient } from './api-client.ts';
 import { type Component, adminApi } from './component.ts';
 import { ensure } from './ensure-object.ts';
+import { type ReplicaSettings, createReplication } from './replication.ts';
 
 export interface ComposeOptions extends Pick<ComposeControllerOptions, 'identity' | 'leaseTtlSeconds' | 'host'> {
   readonly kubeconfig: string;
   /** The user of that kubeconfig. */
   readonly userName: string;
+  readonly replicas: ReplicaSettings;
 }
 
 export const compose: Component<ComposeOptions> = {
-  async start({ kubeconfig, userName, ...options }, context) {
+  async start({ kubeconfig, userName, replicas, ...settings }, context) {
+    const options = { ...settings, replication: createReplication(replicas) };
     for (const wanted of installation(userName)) await ensure(adminApi(context), wanted);
     const clientOptions = {
       kubeconfig,

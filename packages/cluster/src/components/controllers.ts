@@ -21,11 +21,13 @@ import {
 } from './api-client.ts';
 import { type Daemon, logLevelOf } from './component.ts';
 import { monitoringFlags, monitoringOf, readFlag } from './monitoring.ts';
+import { createReplication, replicaFlags } from './replication.ts';
 import { tuneForServer } from './v8-flags.ts';
 
 const table = {
   ...controllersOptions,
   ...leaseDurationFlag,
+  ...replicaFlags,
   ...clientFlags,
   ...grpcEngineFlag,
   ...monitoringFlags,
@@ -57,7 +59,11 @@ export const controllers: Daemon<typeof table> = {
         }),
         identity: flags.identity ?? defaultIdentity(),
         controllers: flags.controllers,
-        leaderElection: { isEnabled: flags['leader-elect'], ttlSeconds: leaseSecondsOf(flags) },
+        leaderElection: {
+          isEnabled: flags['leader-elect'],
+          ttlSeconds: leaseSecondsOf(flags),
+          replication: createReplication(flags),
+        },
         nodeMonitorGraceSeconds: flags['node-monitor-grace-seconds'],
         podEvictionSeconds: flags['pod-eviction-seconds'],
         terminatedPodThreshold: flags['terminated-pod-gc-threshold'],

@@ -4,12 +4,14 @@ import { startAgent } from '@flotilla/multicluster';
 import { startWithClient } from './api-client.ts';
 import type { CapacityOptions } from './capacity.ts';
 import type { Component } from './component.ts';
+import { createReplication } from './replication.ts';
 
-export const multiclusterAgent: Component<Pick<CapacityOptions, 'kubeconfig' | 'identity'>> = {
-  async start({ kubeconfig, identity }, { clock, logger, onProblem }) {
+export const multiclusterAgent: Component<Pick<CapacityOptions, 'kubeconfig' | 'identity' | 'replicas'>> = {
+  async start({ kubeconfig, identity, replicas }, { clock, logger, onProblem }) {
+    const replication = createReplication(replicas);
     const access = await loadKubeconfig(kubeconfig);
     return await startWithClient({ kubeconfig, transport: 'rest', fieldManager: 'clusternet-agent' }, (client) =>
-      Promise.resolve(startAgent({ client, access, identity, clock, logger: logger(), onProblem })),
+      Promise.resolve(startAgent({ client, access, identity, replication, clock, logger: logger(), onProblem })),
     );
   },
 };

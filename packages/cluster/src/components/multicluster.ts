@@ -14,6 +14,7 @@ import { startWithClient } from './api-client.ts';
 import type { CapacityOptions } from './capacity.ts';
 import { type Component, type ComponentContext, adminApi } from './component.ts';
 import { ensure, keepObjects } from './ensure-object.ts';
+import { createReplication } from './replication.ts';
 
 export interface MulticlusterOptions extends CapacityOptions {
   readonly hub: Pick<CapacityOptions, 'kubeconfig' | 'userName'> & {
@@ -25,7 +26,7 @@ export interface MulticlusterOptions extends CapacityOptions {
 }
 
 export const multicluster: Component<MulticlusterOptions> = {
-  async start({ kubeconfig, userName, hub, ...candidate }, context) {
+  async start({ kubeconfig, userName, hub, replicas, ...candidate }, context) {
     const [admin, logger, { clock }] = [adminApi(context), context.logger(), context];
     const { electionName, controllerRules } = addon;
     const installation = [
@@ -41,12 +42,13 @@ export const multicluster: Component<MulticlusterOptions> = {
     const { port } = listener.address() as AddressInfo;
     const parts: Running[] = [];
     const close = () => endAll([() => void listener.close(), ...parts.map((part) => () => part.close())]);
+    const replication = createReplication(replicas);
     const common = { ...candidate, clock, logger };
     try {
       parts.push(
         await startWithClient(
           { kubeconfig, transport: 'grpc', fieldManager: 'clusternet-controller', campaigns: true },
-          (client) => Promise.resolve(addon.startParentController({ ...common, client })),
+          (client) => Promise.resolve(addon.startParentController({ ...common, client, replication })),
         ),
       );
       parts.push(

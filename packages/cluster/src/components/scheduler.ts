@@ -12,11 +12,13 @@ import {
 } from './api-client.ts';
 import { type Daemon, logLevelOf } from './component.ts';
 import { monitoringFlags, monitoringOf } from './monitoring.ts';
+import { createReplication, replicaFlags } from './replication.ts';
 import { tuneForScheduler } from './v8-flags.ts';
 
 const table = {
   ...schedulerOptionTable,
   ...leaseDurationFlag,
+  ...replicaFlags,
   ...clientFlags,
   ...grpcEngineFlag,
   ...monitoringFlags,
@@ -45,6 +47,7 @@ export const scheduler: Daemon<typeof table> = {
           ? configuration
           : { ...(configuration ?? defaultConfiguration), election: undefined },
         leaseTtlSeconds: leaseSecondsOf(flags),
+        replication: createReplication(flags),
         logger: log,
       });
       const election = { name: configuration?.election ?? 'kube-scheduler', isLeader: () => running.isLeader };

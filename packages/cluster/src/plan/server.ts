@@ -7,6 +7,7 @@ import type { ComposeOptions } from '../components/compose.ts';
 import type { controllers } from '../components/controllers.ts';
 import type { JoinObjectsOptions } from '../components/join-objects.ts';
 import type { MulticlusterOptions } from '../components/multicluster.ts';
+import type { ReplicaSettings } from '../components/replication.ts';
 import type { scheduler } from '../components/scheduler.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
@@ -207,6 +208,13 @@ function certificateOptions(input: PlanInput): ApiServerOptions {
   };
 }
 
+/** A local cluster knows its replicas in advance. A server learns of its peers while it runs. */
+function replicaSettings({ state, machine }: PlanInput, replicas: number): ReplicaSettings {
+  return machine.host
+    ? { 'leader-elect-server-state-dir': state.root }
+    : { 'leader-elect-sole-replica': replicas === 1 };
+}
+
 export const schedulerIdentity: Identity = { id: 'scheduler', user: 'system:kube-scheduler' };
 
 export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<typeof scheduler>>[] {
@@ -220,6 +228,7 @@ export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<type
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
     ...monitoringOptions(input, { name, address: machine.address, serving: 'apiserver' }),
     'leader-elect-lease-duration': `${spec.timings.electionTtlSeconds}s`,
+    ...replicaSettings(input, spec.machines.filter(({ server }) => server?.scheduler).length),
   };
   return [{ ...serverClient(spec), name, options }];
 }
@@ -238,6 +247,7 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
     ...monitoringOptions(input, { name, address: machine.address, serving: 'apiserver' }),
     controllers: spec.controllers,
     'leader-elect-lease-duration': `${spec.timings.electionTtlSeconds}s`,
+    ...replicaSettings(input, spec.machines.filter(({ server }) => server?.controllers).length),
     'node-monitor-grace-seconds': spec.timings.monitorGraceSeconds,
     'pod-eviction-seconds': spec.timings.podEvictionSeconds,
     ...(spec.network.podCidr !== undefined && { 'cluster-cidr': [spec.network.podCidr] }),
@@ -268,6 +278,7 @@ export function planAddon(input: PlanInput, identity: Identity): readonly Planne
     userName: identity.user,
     identity: machine.name,
     leaseTtlSeconds: spec.timings.electionTtlSeconds,
+    replicas: replicaSettings(input, 1),
   };
   return [{ options, waitsFor: ['admin', 'apiserver', 'api-load-balancer'] }];
 }

@@ -1,12 +1,22 @@
 /** `api-servers.json`: the API servers that a host knows, each as `host:port`, the most recently seen first. */
 import { existsSync, readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
+import { followFile } from '@flotilla/base';
 import { replaceFile } from './state-directory.ts';
 
 const maxServers = 16;
 
 export function readApiServers(file: string): readonly string[] {
-  const servers: unknown = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : [];
+  return parseApiServers(existsSync(file) ? readFileSync(file, 'utf8') : '');
+}
+
+/** Returns a function that gives the servers as the file lists them now, and reads the file only after a change. */
+export function followApiServers(file: string): () => readonly string[] {
+  return followFile(file, parseApiServers);
+}
+
+function parseApiServers(text: string): readonly string[] {
+  const servers: unknown = text === '' ? [] : JSON.parse(text);
   return Array.isArray(servers) ? servers.filter((server) => typeof server === 'string') : [];
 }
 

@@ -1,6 +1,6 @@
 /** The controller of StackServices. Several may run; one leads, and its writes carry the fence of its term. */
 import { type KubeObject, type Node, type Service, deepEqual } from '@flotilla/api';
-import { type ApiClient, type Informer, type WorkQueue, keyOf, nameKey } from '@flotilla/api-client';
+import { type ApiClient, type Informer, type WorkQueue, keyOf, nameKey, type Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
 import { type Clock, type Logger, type Running, silentLogger } from '@flotilla/base';
 import type { LocalHost } from '../plan/subject.ts';
@@ -15,6 +15,8 @@ export interface ComposeControllerOptions {
   readonly identity: string;
   /** Default: 15. */
   readonly leaseTtlSeconds?: number | undefined;
+  /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+  readonly replication?: Replication | undefined;
   /** Default: the nodes are machines of their own. */
   readonly host?: LocalHost | undefined;
   readonly logger?: Logger;

@@ -6,6 +6,7 @@ import { secrets } from '@flotilla/api';
 import {
   type ApiClient,
   type KubeconfigOptions,
+  type Replication,
   createInformer,
   createLeaderElector,
   kubeconfigOf,
@@ -33,6 +34,8 @@ export interface AgentOptions extends Partial<Pick<LinkOptions, 'onProblem' | 'c
   readonly access?: KubeconfigOptions;
   /** The candidate's name in leader election; unique per process. */
   readonly identity: string;
+  /** Lets a sole replica hold a long lease: see `LeaderElectorOptions`. */
+  readonly replication?: Replication | undefined;
 }
 
 /** Another agent takes over within the parent's grace period. */
@@ -41,7 +44,7 @@ const restartMs = 5_000;
 
 /** @throws OperatingError `INVALID_SERVER` */
 export function startAgent(options: AgentOptions): Running {
-  const { client, access, identity, onProblem, clock = systemClock, logger = silentLogger } = options;
+  const { client, access, identity, replication, onProblem, clock = systemClock, logger = silentLogger } = options;
   const sender = access && apiSender(access);
   const onVisit = visitsTo(sender?.send);
   const group = createTaskGroup();
@@ -74,7 +77,9 @@ export function startAgent(options: AgentOptions): Running {
     try {
       if (!membership) return await sleep(clock, Infinity, signal);
       const onStartedLeading = (term: { signal: AbortSignal }) => work(current() ?? membership, term.signal);
-      await createLeaderElector({ ...election, client, identity, onStartedLeading, clock, logger }).run(signal);
+      await createLeaderElector({ ...election, client, identity, replication, onStartedLeading, clock, logger }).run(
+        signal,
+      );
     } catch (error) {
       // The agent shares a process with the child's control plane, which nothing that a parent sends may stop.
       logger.error('the agent failed; restarting it', { reason: messageOf(error) });

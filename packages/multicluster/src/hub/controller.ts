@@ -1,5 +1,5 @@
 /** The parent's controller. Several may run; one leads, and its writes carry the fence of its term. */
-import type { ApiClient } from '@flotilla/api-client';
+import type { ApiClient, Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
 import { type Clock, type Logger, type Running, silentLogger } from '@flotilla/base';
 import { setUpAppsHub } from '../apps/index.ts';
@@ -16,6 +16,8 @@ export interface ParentControllerOptions {
   readonly identity: string;
   /** Default: 15. */
   readonly leaseTtlSeconds?: number | undefined;
+  /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+  readonly replication?: Replication | undefined;
   readonly logger?: Logger;
   readonly clock?: Clock;
 }

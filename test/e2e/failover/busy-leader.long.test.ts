@@ -1,0 +1,109 @@
+/** Leaders in real processes that are busy, paused or hung for longer than their lease. The waits take no CPU time. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import t, { type Test } from 'tap';
+import { smallCluster, startCluster } from '../support/cluster.ts';
+import { until } from '../support/until.ts';
+import type { CandidateSettings, Order, Report } from './busy-candidate.ts';
+import { startHoldingProxy } from './holding-proxy.ts';
+
+const ttlSeconds = 6;
+const cluster = await startCluster(t, { ...smallCluster, schedulers: 0, controllers: 0, kubelets: 0 });
+const apiServer = cluster.running().apiServers[0]?.endpoint ?? '';
+const store = createEtcdClient(cluster.store);
+t.teardown(() => store.close());
+
+function startCandidate(t: Test, given: Pick<CandidateSettings, 'election' | 'identity'> & Partial<CandidateSettings>) {
+  const settings = { kubeconfig: cluster.kubeconfig, server: apiServer, otherApiServers: [], ttlSeconds, ...given };
+  const child = fork(fileURLToPath(new URL('busy-candidate.js', import.meta.url)), [JSON.stringify(settings)]);
+  const reports: Report[] = [];
+  child.on('message', (report) => void reports.push(report as Report));
+  const ended = once(child, 'exit');
+  t.teardown(async () => {
+    child.kill('SIGKILL');
+    await ended;
+  });
+  const count = (type: Report['type']): number => reports.filter((report) => report.type === type).length;
+  const order = async (what: Order, answer: Report['type']): Promise<void> => {
+    const before = count(answer);
+    child.send(what);
+    await until(`${given.identity} reports ${answer}`, () => count(answer) > before || count('stopped-leading') > 0);
+  };
+  return {
+    child,
+    count,
+    untilLeading: () => until(`${given.identity} leads ${given.election}`, () => count('started-leading') > 0),
+    block: (ms: number) => order({ type: 'block', ms }, 'blocking'),
+    /** Returns the create revision of the fence with which the write succeeded. */
+    async write(): Promise<number | undefined> {
+      await order({ type: 'write' }, 'wrote');
+      const last = reports.at(-1);
+      return last?.type === 'wrote' ? last.fence : undefined;
+    },
+  };
+}
+
+function untilCandidates(election: string, count: number): Promise<void> {
+  const range = { ...prefixRange(`/flotilla/elections/${election}/`), countOnly: true };
+  return until(`${election} has ${count} candidates`, async () => (await store.kv.range(range)).count === count, 250);
+}
+
+t.jobs = 4;
+
+void t.test('a leader whose process is busy keeps its lease, until it has made no progress for 60 s', async (t) => {
+  const election = 'busy';
+  const leader = startCandidate(t, { election, identity: 'leader' });
+  await leader.untilLeading();
+  const standby = startCandidate(t, { election, identity: 'standby' });
+  await untilCandidates(election, 2);
+  const blockedMs = performance.now();
+  await leader.block(600_000);
+  await standby.untilLeading();
+  const seconds = (performance.now() - blockedMs) / 1000;
+  t.ok(seconds > 60, `the standby took over after ${seconds.toFixed(1)} s`);
+});
+
+void t.test('a busy leader renews its lease at another API server if its own does not answer', async (t) => {
+  const proxy = await startHoldingProxy(t, apiServer);
+  const settings = { election: 'shared-process', server: proxy.address, otherApiServers: [apiServer] };
+  const leader = startCandidate(t, { ...settings, identity: 'leader' });
+  await leader.untilLeading();
+  const fence = await leader.write();
+  await leader.block(3 * ttlSeconds * 1000);
+  proxy.hold();
+  // A key that nobody renews shows when more than a lease duration has passed at the store.
+  const { id: lease } = await store.lease.grant({ ttlSeconds: 2 * ttlSeconds });
+  await store.kv.put({ key: '/flotilla/elections/timer/1', value: '', lease });
+  await untilCandidates('timer', 0);
+  proxy.release();
+  t.equal(await leader.write(), fence, 'it writes with its first fence');
+});
+
+void t.test('a leader that was paused until its lease expired continues its term with a new fence', async (t) => {
+  const election = 'paused';
+  const leader = startCandidate(t, { election, identity: 'leader' });
+  await leader.untilLeading();
+  const before = (await leader.write()) ?? Infinity;
+  leader.child.kill('SIGSTOP');
+  await untilCandidates(election, 0);
+  const written = leader.write();
+  leader.child.kill('SIGCONT');
+  t.ok(((await written) ?? 0) > before, 'its next write succeeds');
+  t.same([leader.count('started-leading'), leader.count('stopped-leading')], [1, 0]);
+});
+
+void t.test('a paused leader ends its term if another has led, although that one is gone again', async (t) => {
+  const election = 'deposed';
+  const leader = startCandidate(t, { election, identity: 'leader' });
+  await leader.untilLeading();
+  leader.child.kill('SIGSTOP');
+  // With the same identity the rival leaves no trace in the Lease object, so only the server's record can show it.
+  const rival = startCandidate(t, { election, identity: 'leader' });
+  await rival.untilLeading();
+  rival.child.kill('SIGKILL');
+  await untilCandidates(election, 0);
+  leader.child.kill('SIGCONT');
+  await t.resolves(until('the term has ended', () => leader.count('stopped-leading') === 1));
+});

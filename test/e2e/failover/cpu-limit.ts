@@ -1,0 +1,60 @@
+/** Limits the CPU time of a tree of processes with a cgroup, of version 1 or 2. */
+import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const v1Root = '/sys/fs/cgroup/cpu';
+const v2Root = '/sys/fs/cgroup';
+const isV1 = existsSync(join(v1Root, 'cpu.cfs_quota_us'));
+const periodUs = 100_000;
+
+export interface CpuLimit {
+  /** The number of periods in which the processes were stopped because they had used up their share. */
+  throttledPeriods(): number;
+  /** Returns the processes to the cgroup that they came from. */
+  lift(): void;
+}
+
+/** Returns tap's `skip`. */
+export function skipWithoutCpuLimit(): string | false {
+  const controllers = join(v2Root, 'cgroup.subtree_control');
+  const hasController = isV1 || (existsSync(controllers) && /\bcpu\b/.test(readFileSync(controllers, 'utf8')));
+  return !(hasController && process.getuid?.() === 0) && 'needs root and the cpu controller of cgroups';
+}
+
+/** @param cores the share of one core that the process and all its descendants get together */
+export function limitCpu(pid: number, cores: number): CpuLimit {
+  const root = isV1 ? v1Root : v2Root;
+  const membership = isV1 ? /^\d+:(?:\w+,)*cpu(?:,\w+)*:(.*)$/m : /^0::(.*)$/m;
+  const origin = join(root, membership.exec(readFileSync(`/proc/${pid}/cgroup`, 'utf8'))?.[1] ?? '/');
+  const group = join(root, `flotilla-test-slow-${pid}`);
+  mkdirSync(group);
+  if (isV1) writeFileSync(join(group, 'cpu.cfs_quota_us'), String(cores * periodUs));
+  else writeFileSync(join(group, 'cpu.max'), `${cores * periodUs} ${periodUs}`);
+  moveTree(pid, group);
+  const members = (): number[] => numbersIn(join(group, 'cgroup.procs'));
+  return {
+    throttledPeriods: () => Number(/nr_throttled (\d+)/.exec(readFileSync(join(group, 'cpu.stat'), 'utf8'))?.[1]),
+    lift() {
+      for (let left = members(); left.length > 0; left = members()) for (const one of left) moveTree(one, origin);
+      rmdirSync(group);
+    },
+  };
+}
+
+/** A parent moves before its children are listed, so no new child stays behind. */
+function moveTree(pid: number, group: string): void {
+  try {
+    writeFileSync(join(group, 'cgroup.procs'), String(pid));
+    for (const child of childrenOf(pid)) moveTree(child, group);
+  } catch (error) {
+    if (existsSync(`/proc/${pid}`)) throw error;
+  }
+}
+
+function childrenOf(pid: number): number[] {
+  return readdirSync(`/proc/${pid}/task`).flatMap((task) => numbersIn(`/proc/${pid}/task/${task}/children`));
+}
+
+function numbersIn(file: string): number[] {
+  return (readFileSync(file, 'utf8').match(/\d+/g) ?? []).map(Number);
+}
