@@ -18,7 +18,7 @@ node_modules/.installed: package.json package-lock.json $(wildcard packages/*/pa
 
 proto: packages/wire/gen/wire.js packages/wire/gen/openapi.js packages/wire/gen/cri.js packages/wire/gen/csi.js packages/wire/gen/descriptor.js
 
-packages/wire/gen/wire.js packages/wire/gen/openapi.js packages/wire/gen/cri.js packages/wire/gen/csi.js packages/wire/gen/descriptor.js &: node_modules/.installed packages/wire/scripts/generate.sh $(shell find proto -name '*.proto')
+packages/wire/gen/wire.js packages/wire/gen/openapi.js packages/wire/gen/cri.js packages/wire/gen/csi.js packages/wire/gen/descriptor.js packages/wire/gen/reflection.js packages/wire/gen/file-descriptors.js &: node_modules/.installed $(wildcard packages/wire/scripts/*) $(shell find proto -name '*.proto')
 	packages/wire/scripts/generate.sh
 
 # The facts about Kubernetes' objects, as the code loads them, and their types.

@@ -7,6 +7,7 @@ import {
   type ServiceTable,
   authService,
   clusterService,
+  createReflectionHandler,
   createRpcServer,
   electionService,
   healthService,
@@ -14,6 +15,7 @@ import {
   leaseService,
   lockService,
   maintenanceService,
+  reflectionServices,
   watchService,
 } from '@flotilla/wire';
 import {
@@ -23,6 +25,7 @@ import {
   kvGuards,
   leaseGuards,
   maintenanceGuards,
+  reflectionGuards,
 } from './services/auth-guard.ts';
 import { HandlerMap } from './gateway/handler-map.ts';
 import type { Member } from './member/member.ts';
@@ -81,11 +84,13 @@ interface Serving {
 /** Mounts all services for clients. Returns the same handlers for callers that do not use gRPC. */
 export function serveClients({ member, stopping, environment, servers }: Serving): HandlerMap {
   const mounted = new HandlerMap();
+  const tables: ServiceTable[] = [];
   const add = <T extends ServiceTable>(table: T, handlers: Handlers<T>, guards: Guards = {}): void => {
     const readable = readableClients(guarded(member, { table, handlers, guards }));
     const admitted = rejectedByLearners(member, { table, handlers: readable });
     servers.client.add(table, admitted);
     mounted.add(table, admitted);
+    tables.push(table);
   };
   add(kvService, kvHandlers(member), kvGuards);
   add(watchService, watchHandlers(member, environment.clock));
@@ -97,6 +102,10 @@ export function serveClients({ member, stopping, environment, servers }: Serving
   add(lockService, lockHandlers(member, clientOf));
   add(electionService, electionHandlers(member, clientOf));
   add(healthService, healthHandlers(stopping));
+  // Reflection has no path in the JSON gateway, and learners answer it too.
+  const handlers = { ServerReflectionInfo: createReflectionHandler(tables) };
+  for (const table of reflectionServices)
+    servers.client.add(table, guarded(member, { table, handlers, guards: reflectionGuards }));
   return mounted;
 }
 

@@ -25,7 +25,12 @@ generate() {
 } >packages/wire/gen/descriptor.js
 printf 'export declare const descriptor: unknown;\n' >packages/wire/gen/descriptor.d.ts
 
-generate wire proto/etcd/*.proto proto/grpc/*.proto proto/flotilla/*.proto
+# The same files as descriptors, for server reflection.
+(cd proto && node ../packages/wire/scripts/file-descriptors.js etcd/*.proto grpc/*.proto flotilla/*.proto) >packages/wire/gen/file-descriptors.js
+printf 'export declare const filesJson: string;\n' >packages/wire/gen/file-descriptors.d.ts
+
+generate wire proto/etcd/*.proto proto/grpc/health.proto proto/flotilla/*.proto
+generate reflection proto/grpc/reflection.proto
 generate openapi proto/openapi/*.proto
 generate cri proto/cri/*.proto proto/containerd/*.proto
 generate csi proto/csi/*.proto

@@ -46,6 +46,7 @@ t.test('the service tables hold exactly the methods of the .proto files', (t) =>
     wire.leaseService,
     wire.lockService,
     wire.maintenanceService,
+    ...wire.reflectionServices,
     csi.registrationService,
     wire.resourcesService,
     cri.runtimeService,

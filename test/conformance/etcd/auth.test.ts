@@ -1,5 +1,5 @@
 /** `Auth`: users, roles, tokens, and what every service asks of its callers. */
-import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
+import { clampInteger, connectService, etcdserverpb, openChannel, reflectionServices, toId } from '@flotilla/wire';
 import { READ, READWRITE, WRITE, authRules, withToken } from './support/auth-rules.ts';
 import { bytes, openStream, text } from './support/client.ts';
 import { refusal, until } from './support/rules.ts';
@@ -622,6 +622,26 @@ authRules((rule) => {
       t.equal(await refusal(cluster.MemberList({}, asUser)), ok);
     },
     { since: '3.7' },
+  );
+
+  rule(
+    'reflection, which only Flotilla serves, is for users',
+    async ({ t, client, server, enable, addUser, login }) => {
+      await addUser('u');
+      await enable();
+      const channel = openChannel({ target: client.target });
+      t.teardown(() => channel.close());
+      async function* requests() {
+        yield { list_services: '' };
+      }
+      for (const service of reflectionServices) {
+        const list = async (as: Parameters<typeof client.cluster.MemberList>[1]): Promise<void> => {
+          for await (const _ of connectService(channel, service).ServerReflectionInfo(requests(), as)) return;
+        };
+        const answers = [await refusal(list({})), await refusal(list(await login('u')))];
+        t.match(answers, server.isOurs ? [noUser, ok] : [/^12 /, /^12 /]);
+      }
+    },
   );
 
   rule('changes of the members are for root', async ({ t, client: { cluster }, enable, addUser, login }) => {

@@ -6,9 +6,11 @@ import { buildInfo, processMetrics } from '@flotilla/base/metrics';
 import {
   type HttpHandler,
   type RpcServer,
+  createReflectionHandler,
   createRpcServer,
   flotillaElectionService,
   flotillaLeaseService,
+  reflectionServices,
   resourcesService,
 } from '@flotilla/wire';
 import { disabledAddon } from '../admission/plugins/disabled-addons.ts';
@@ -220,6 +222,13 @@ function grpcServer(core: Core, { filters, dispatch }: Pipeline, rest: HttpHandl
   );
   server.add(flotillaLeaseService, leaseHandlers(client, calls));
   server.add(flotillaElectionService, electionHandlers({ client, storeWatch, standing, calls }));
+  const reflect = createReflectionHandler([resourcesService, flotillaLeaseService, flotillaElectionService]);
+  // Reflection describes the API, so it needs the same permission as discovery.
+  const discovery = { verb: 'get', path: '/apis' };
+  for (const table of reflectionServices)
+    server.add(table, {
+      ServerReflectionInfo: (requests, context) => calls.stream(context, discovery, () => reflect(requests)),
+    });
   return server;
 }
 

@@ -29,6 +29,8 @@ export const clusterGuards: Guards = {
   MemberList: 'caller',
 };
 
+export const reflectionGuards: Guards = { ServerReflectionInfo: 'caller' };
+
 const { GET } = etcdserverpb.AlarmRequest.AlarmAction;
 
 export const maintenanceGuards: Guards = {

@@ -115,7 +115,7 @@ conformance('Paths', ({ rule }) => {
     }
   });
 
-  rule('reflection is not served', async ({ t, client }) => {
+  rule('etcd does not serve reflection, and Flotilla does', async ({ t, client, server }) => {
     const session = connectHttp2(`http://${client.target}`);
     t.teardown(() => session.close());
     const call = session.request({
@@ -126,7 +126,7 @@ conformance('Paths', ({ rule }) => {
     });
     call.end();
     const [headers] = (await once(call, 'response')) as [Record<string, string>];
-    t.equal(headers['grpc-status'], '12');
+    t.equal(headers['grpc-status'] === '12', !server.isOurs);
   });
 
   rule('what is asked for is got with GET alone', async (setting) => {
