@@ -48,20 +48,24 @@ function installPackages(manifest: string, directory: string): void {
   run('npm', ['install', '--prefix', directory, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
 }
 
+function installPythonPackages(manifest: string, directory: string): void {
+  const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];
+  run('python3', ['-m', 'pip', 'install', ...quietly, '--target', directory, '--requirement', manifest]);
+}
+
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
   'docker-compose': createEnvironment,
   kubernetes: createEnvironment,
   'add-ons': createEnvironment,
   'docker-cli': createEnvironment,
+  grpcurl: createEnvironment,
   minio: createEnvironment,
   mongodb: createEnvironment,
   redis: createEnvironment,
   tilt: createEnvironment,
-  'python-kubernetes': (manifest, directory) => {
-    const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];
-    run('python3', ['-m', 'pip', 'install', ...quietly, '--target', directory, '--requirement', manifest]);
-  },
+  'python-grpc': installPythonPackages,
+  'python-kubernetes': installPythonPackages,
   'java-fabric8': (manifest, directory) => {
     const quietly = ['--quiet', '--batch-mode'];
     run('mvn', [...quietly, '--file', manifest, 'dependency:copy-dependencies', `-DoutputDirectory=${directory}`]);
@@ -75,7 +79,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
 function installerOf(tool: Tool): readonly [program: string, source: string] {
   if (isLibrary(tool) && install[tool] === createEnvironment)
     return ['micromamba', 'see https://mamba.readthedocs.io, under Installation'];
-  if (tool === 'python-kubernetes') return ['pip3', 'on Debian: apt install python3-pip'];
+  if (tool.startsWith('python-')) return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
   return isLibrary(tool) ? ['npm', 'it comes with Node'] : ['go', 'see https://go.dev/doc/install'];
 }

@@ -32,10 +32,12 @@ export const libraryManifests = {
   kubernetes: 'kubernetes/environment.yml',
   'add-ons': 'add-ons/environment.yml',
   'docker-cli': 'docker-cli/environment.yml',
+  grpcurl: 'grpcurl/environment.yml',
   minio: 'minio/environment.yml',
   mongodb: 'mongodb/environment.yml',
   redis: 'redis/environment.yml',
   tilt: 'tilt/environment.yml',
+  'python-grpc': '../../examples/grpc/requirements.txt',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',
   'package-tools': 'package-tools/package.json',
@@ -51,9 +53,11 @@ export const prebuiltTools: readonly Tool[] = [
   'buildah',
   'docker-cli',
   'docker-compose',
+  'grpcurl',
   'kubernetes',
   'minio',
   'package-tools',
+  'python-grpc',
   'python-kubernetes',
   'test-runners',
 ];
@@ -80,7 +84,7 @@ const pythonVersion = (): string => spawnSync('python3', ['--version'], { encodi
 export function programPath(tool: Tool): string {
   const hash = createHash('sha256');
   for (const name of sourcesOf(tool)) hash.update(`${name}\0`).update(readFileSync(join(toolSources, name)));
-  if (tool === 'python-kubernetes') hash.update(pythonVersion());
+  if (tool.startsWith('python-')) hash.update(pythonVersion());
   return join(programsDirectory, `${tool}-${hash.digest('hex').slice(0, 16)}`);
 }
 
