@@ -6,7 +6,6 @@ import { setImmediate as yieldTurn } from 'node:timers/promises';
 import {
   type CallOptions as RpcOptions,
   type Channel,
-  type ChannelTls,
   connectService,
   flotillaElectionService,
   flotillaLeaseService,
@@ -32,7 +31,15 @@ export interface CampaignResult {
 export interface GrpcAccess {
   /** `host:port`. */
   readonly target: string;
-  readonly tls?: ChannelTls | undefined;
+  /** Certificates and key in PEM. */
+  readonly tls?:
+    | {
+        readonly ca: string | Uint8Array;
+        readonly cert?: string | Uint8Array;
+        readonly key?: string | Uint8Array;
+        readonly serverName?: string;
+      }
+    | undefined;
   readonly metadata?: Readonly<Record<string, string>> | undefined;
 }
 
