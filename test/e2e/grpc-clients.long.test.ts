@@ -32,7 +32,7 @@ await shell(blockWith('npm install').split('\n')[0] ?? '');
 await t.test('`flotilla endpoints -o json` has the same values as the variables', async (t) => {
   const { protoDir, api, store } = JSON.parse((await cluster.flotilla('endpoints', '-o', 'json')).stdout) as {
     readonly protoDir: string;
-  } & Record<'api' | 'store', object>;
+  } & Record<'api' | 'store', Record<string, unknown>>;
   const values = [...exports.matchAll(/^export \w+='(.*)'$/gm)].map(([, value = '']) => value);
   const inJson = [protoDir, ...Object.values(api), ...Object.values(store)].map(String);
   t.same(inJson.toSorted(), values.toSorted());

@@ -28,7 +28,10 @@ t.test('a read that fails or is slow is an outage, and a quick one is not', asyn
   await readFor(2100);
   t.equal(outages.msSinceLast(), 0);
   await clock.advance(1000);
-  await t.rejects(outages.read(() => Promise.reject(new Error('unreachable'))));
+  await t.rejects(
+    outages.read(() => Promise.reject(new Error('unreachable'))),
+    /unreachable/,
+  );
   t.equal(outages.msSinceLast(), 0);
   outages.close();
 });
