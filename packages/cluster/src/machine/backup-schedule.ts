@@ -13,7 +13,7 @@ import { checkSchedule, defaultSchedule } from '../backup/schedule/timing.ts';
 import { withSession } from './backup.ts';
 import type { MachineContext } from './context.ts';
 
-/** What is undefined stays as it is. */
+/** A field that is undefined keeps its present value. */
 export interface ScheduleChange {
   readonly access: RepositoryAccess | undefined;
   readonly interval: string | undefined;

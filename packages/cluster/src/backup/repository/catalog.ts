@@ -29,7 +29,7 @@ export interface ResticSnapshot {
   readonly tags?: readonly string[];
 }
 
-/** What a receipt says about the stream that it confirms. */
+/** The facts that a receipt records about the stream that it confirms. */
 export interface Receipt {
   readonly sizeBytes: number;
   /** True for a volume without files. */

@@ -1,5 +1,5 @@
 /**
- * What the servers share about scheduled backups. It lies in the store under `/flotilla/backups/`, which the API does not
+ * The records that servers share about backups. They lie in the store under `/flotilla/backups/`, which the API does not
  * serve: no node, pod or RBAC rule can reach it, and only servers have a certificate for the store. The settings are also
  * encrypted with a key derived from the cluster's CA key, so a snapshot of the store does not reveal them.
  */

@@ -2,7 +2,7 @@
 import { OperatingError, durationMs } from '@flotilla/base';
 import type { BackupHistory, BackupRecords, BackupSchedule } from './records.ts';
 
-/** What the servers publish for `flotilla status`. Every node can read it. */
+/** The report that servers publish for `flotilla status`. Every node can read it. */
 export interface BackupReport extends BackupHistory {
   readonly schedule: BackupSchedule | undefined;
   /** The pods whose post-backup hook could not be started yet, as `namespace/name`. */
