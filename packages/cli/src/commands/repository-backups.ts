@@ -65,7 +65,7 @@ export async function schedule(flags: BackupScheduleFlags, program: ProgramConte
   const { access, interval, keep, isPaused } = await maintenance.changeBackupSchedule(change, context);
   const when = interval === '0' ? 'only by `flotilla backup now`' : `every ${interval}`;
   const lines = [
-    `The cluster is backed up to ${redactUrls(access.location)} ${when}, and ${keep} backups are kept.`,
+    `The cluster is backed up to ${redactUrls(access.location)} ${when}, and keeps the last ${keep}.`,
     ...(isPaused
       ? [`Backups are paused since the restore. \`flotilla backup schedule --interval ${interval}\` resumes them.`]
       : []),
