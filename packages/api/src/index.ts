@@ -286,6 +286,7 @@ export type { IncludeObject, ColumnDefinition, TableRow, Table, TableOptions } f
 export { kinds, builtinKinds } from './kinds/index.ts';
 export type * from './stats-summary.ts';
 export type * from './store-members.ts';
+export * from './elections.ts';
 export { dayOf, microTimestamp, timestamp } from './units/time.ts';
 export { checkDeleteOptions, deletion, isTerminating, livesOn } from './write/deletion.ts';
 export type { Deletion } from './write/deletion.ts';

@@ -11,7 +11,8 @@
  */
 import { RpcError, StatusCode } from '@flotilla/wire';
 
-const electionsPrefix = '/flotilla/elections/';
+export const electionsPrefix = '/flotilla/elections/';
+export const disconnectedPrefix = '/flotilla/disconnected/';
 
 const namePattern = /^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$/;
 
@@ -40,6 +41,11 @@ export function candidateKey(name: string, lease: bigint): string {
 
 export function lastWinnerKey(name: string): string {
   return `/flotilla/leaders/${name}`;
+}
+
+/** Exists, attached to the lease, while the lease's keep-alive stream is broken (see election-monitor.ts). */
+export function disconnectedKey(lease: bigint): string {
+  return disconnectedPrefix + leaseHex(lease);
 }
 
 export function leaseOwnerKey(lease: string): string {

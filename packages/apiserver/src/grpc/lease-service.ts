@@ -19,9 +19,14 @@ import { OperatingError } from '@flotilla/base';
 import { electionsPath } from '../request/attributes.ts';
 import { electionIdentity } from '../request/user.ts';
 import type { FilteredCalls } from './filtered-calls.ts';
+import type { ElectionMonitor } from '../elections/election-monitor.ts';
 import { leaseHex, leaseOwnerKey } from '../elections/keys.ts';
 
-export function leaseHandlers(client: EtcdClient, calls: FilteredCalls): Handlers<typeof flotillaLeaseService> {
+export function leaseHandlers(
+  client: EtcdClient,
+  calls: FilteredCalls,
+  monitor: ElectionMonitor,
+): Handlers<typeof flotillaLeaseService> {
   const permission = { verb: 'lease', path: electionsPath };
   return {
     LeaseGrant: (request, context) =>
@@ -49,11 +54,16 @@ export function leaseHandlers(client: EtcdClient, calls: FilteredCalls): Handler
     LeaseKeepAlive: (requests, context) =>
       calls.stream(context, permission, async function* (requester) {
         // A lease's owner never changes, and an id is not reused while its stream is open.
-        const own = new Set<bigint>();
-        for await (const request of requests) {
-          const id = toId(request.ID);
-          if (!own.has(id) && (await ownsLease(client, id, electionIdentity(requester), context))) own.add(id);
-          yield own.has(id) ? await renew(client, id, context) : { ID: request.ID, TTL: 0 };
+        const own = new Map<bigint, ReturnType<ElectionMonitor['noteStream']>>();
+        try {
+          for await (const request of requests) {
+            const id = toId(request.ID);
+            if (!own.has(id) && (await ownsLease(client, id, electionIdentity(requester), context)))
+              own.set(id, monitor.noteStream(id));
+            yield own.has(id) ? await renew(client, id, context) : { ID: request.ID, TTL: 0 };
+          }
+        } finally {
+          for (const noteEnd of own.values()) noteEnd({ isBroken: context.signal.aborted });
         }
       }),
 

@@ -1,9 +1,16 @@
 /** Resolves a request to its route, a resource or a non-resource URL, without side effects. */
 import { type Metrics, expositionType } from '@flotilla/base/metrics';
-import { type Kind, type LiveKinds, type StoreMembers, methodNotAllowed, serverTokens } from '@flotilla/api';
+import {
+  type ElectionReport,
+  type Kind,
+  type LiveKinds,
+  type StoreMembers,
+  methodNotAllowed,
+  serverTokens,
+} from '@flotilla/api';
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import { aggregatedPath, aggregatedRoute } from './aggregated-routes.ts';
-import type { Attributes, RequestInfo } from '../request/attributes.ts';
+import { type Attributes, type RequestInfo, electionsPath } from '../request/attributes.ts';
 import { type Dashboard, pageFile, pageRoot } from '../dashboard/page-files.ts';
 import type { Documents } from '../discovery/documents.ts';
 import type { Health } from '../discovery/health.ts';
@@ -44,6 +51,7 @@ export interface RouterOptions {
   readonly sharedImages: Route['answer'] | undefined;
   readonly metrics: Metrics;
   readonly dashboard: Dashboard | undefined;
+  readonly elections: (signal: AbortSignal) => Promise<ElectionReport>;
   readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
 }
 
@@ -74,6 +82,7 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     if (pathname === '/version' || pathname === '/version/') return jsonAnswer(200, versionInfo);
     if (pathname === '/metrics') return metricsAnswer(await metrics.text());
     if (pathname === '/metrics/slis') return metricsAnswer(await health.slis());
+    if (pathname === electionsPath) return jsonAnswer(200, await options.elections(exchange.signal));
     if (pathname === '/flotilla/members') return jsonAnswer(200, await options.members(exchange.signal));
     if (dashboard && pathname.startsWith(pageRoot)) return pageFile(dashboard, exchange);
     return health.answer(exchange) ?? tokenDocuments(exchange) ?? documents().answer(exchange);

@@ -70,6 +70,7 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   const common = { registry, storeWatch, reader, context, clock, logger };
 
   tasks.run('pod cache warm-up', (signal) => warmPodCache(core, signal));
+  tasks.run('election monitor', (signal) => core.elections.run(signal));
   tasks.run('system namespaces', () => keepSystemNamespaces({ ...common, context: exempt }));
   tasks.run('service IP repair', () => services.keep(registry, context));
   tasks.run('flow control configuration', () => followFlowConfiguration({ ...common, control: flow, caches }));

@@ -28,6 +28,7 @@ import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
 import { type ClusterDial, dialDirect } from '../egress/dial.ts';
 import { postJson } from '../egress/post-json.ts';
 import { encryptingClient } from '../encryption/encrypting-client.ts';
+import { ElectionMonitor } from '../elections/election-monitor.ts';
 import { type FlowControl, createFlowControl } from '../flow-control/flow-control.ts';
 import { type Behavior, plainBehavior } from '../registry/behavior.ts';
 import { sharedLeases } from '../registry/event-leases.ts';
@@ -79,6 +80,7 @@ export interface Core extends Settings, Storage, Resources, Extensions {
   readonly address: () => string;
   readonly access: Access;
   readonly flow: FlowControl;
+  readonly elections: ElectionMonitor;
   /** Owns every background task. */
   readonly tasks: TaskGroup;
   close(): Promise<void>;
@@ -103,7 +105,8 @@ export function startCore(options: ApiServerOptions, address: () => string): Cor
   // Every task and every internal watch listens to it.
   setMaxListeners(0, tasks.signal);
   tasks.run('store watch', (signal) => storage.storeWatch.run(signal));
-  const parts = { ...settings, ...storage, ...resources, address, access, flow, tasks };
+  const elections = new ElectionMonitor({ ...settings, ...storage });
+  const parts = { ...settings, ...storage, ...resources, address, access, flow, elections, tasks };
   return {
     ...parts,
     ...startExtensions(options, parts),

@@ -179,6 +179,7 @@ function restHandler(
       dashboardDirectory === undefined
         ? undefined
         : { directory: dashboardDirectory, whyDisabled: () => disabledAddon(core.reader, 'dashboard') },
+    elections: (aborted) => core.elections.report(aborted),
     members: (aborted) => storeMembers(core.rawClient, aborted),
   });
   const hosts = knownHosts(tlsCert);
@@ -220,7 +221,7 @@ function grpcServer(core: Core, { filters, dispatch }: Pipeline, rest: HttpHandl
       requestTimeoutMs,
     }),
   );
-  server.add(flotillaLeaseService, leaseHandlers(client, calls));
+  server.add(flotillaLeaseService, leaseHandlers(client, calls, core.elections));
   server.add(flotillaElectionService, electionHandlers({ client, storeWatch, standing, calls }));
   const reflect = createReflectionHandler([resourcesService, flotillaLeaseService, flotillaElectionService]);
   // Reflection describes the API, so it needs the same permission as discovery.

@@ -1,0 +1,249 @@
+/**
+ * Follows all elections for `/flotilla/elections`: the store's own, the fenced ones, and those that use only a Lease
+ * object. Each API server keeps their history in its memory.
+ *
+ * A dead leader holds its election until its lease expires. So the API server that sees a keep-alive stream break writes
+ * a mark to the store, and the server at which the holder reconnects deletes that mark. Marks only inform people: no
+ * election and no fence depends on them.
+ */
+import { type ElectionReport, type Lease, builtinElections, leases } from '@flotilla/api';
+import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
+import { type StoreChange, type StoreWatch, keyOf } from '../cache/store-watch.ts';
+import { storedObject } from '../cache/stored-object.ts';
+import {
+  type Candidacy,
+  type ElectionHistory,
+  type Holder,
+  electionNameOfLease,
+  fencedState,
+  leaseHolder,
+  mirrorsFencedElection,
+  recordHolders,
+} from './holders.ts';
+import { disconnectedKey, disconnectedPrefix, electionsPrefix, parseCandidateKey } from './keys.ts';
+
+export interface ElectionMonitorOptions {
+  readonly client: EtcdClient;
+  readonly storeWatch: StoreWatch;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const leasesPrefix = leases.resource.storagePrefix;
+const nodeLeasesPrefix = `${leasesPrefix}kube-node-lease/`;
+/** All Lease objects except the nodes' heartbeats. `0` is the character after the slash. */
+const leaseRanges = [
+  { key: leasesPrefix, rangeEnd: nodeLeasesPrefix },
+  { key: nodeLeasesPrefix.replace(/\/$/, '0'), rangeEnd: leasesPrefix.replace(/\/$/, '0') },
+];
+/** Changes within this time are read together, which also keeps the reads out of the way of a failover. */
+const gatherMs = 200;
+/** The store does not announce a new leader, so its term is checked this often while Lease objects are being renewed. */
+const termCheckMs = 5_000;
+
+export class ElectionMonitor {
+  readonly #options: ElectionMonitorOptions;
+  #history: ElectionHistory = new Map();
+  #historyRevision = 0;
+  #storeLeader: Holder | undefined;
+  #termCheckedMs = -Infinity;
+  /** Key of a Lease object → when this server saw its last write. The holder's clock may differ from ours. */
+  readonly #renewedMs = new Map<string, number>();
+  #marks: ReadonlySet<string> = new Set();
+  /** The keep-alive streams that are open on this server. */
+  readonly #streams = new Set<{ readonly lease: bigint }>();
+  #changed = new AbortController();
+
+  constructor(options: ElectionMonitorOptions) {
+    this.#options = options;
+  }
+
+  /** Reads the elections from the store. @throws OperatingError if the store does not answer */
+  async report(signal: AbortSignal): Promise<ElectionReport> {
+    await this.#refresh(signal);
+    const rank = (method: string): number => Number(method !== 'raft');
+    const elections = [...this.#history.values()];
+    return { elections: elections.sort((a, b) => rank(a.method) - rank(b.method) || a.name.localeCompare(b.name)) };
+  }
+
+  /** Notes that a keep-alive stream serves this lease. Call the returned function when the stream ends. */
+  noteStream(lease: bigint): (ending: { readonly isBroken: boolean }) => void {
+    const stream = { lease };
+    this.#streams.add(stream);
+    if (this.#marks.has(disconnectedKey(lease))) this.#changed.abort();
+    return ({ isBroken }) => {
+      this.#streams.delete(stream);
+      if (!isBroken || [...this.#streams].some((other) => other.lease === lease)) return;
+      // This fails if the holder has revoked its lease, and then there is nothing to mark.
+      this.#options.client.kv.put({ key: disconnectedKey(lease), lease }).catch((error: unknown) => {
+        this.#options.logger.debug('failed to mark a lease as disconnected', { error: messageOf(error) });
+      });
+    };
+  }
+
+  /** Records changes as they happen, until the signal is aborted. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { storeWatch, clock, logger } = this.#options;
+    const wake = (): void => this.#changed.abort();
+    const onLeases = (changes: readonly StoreChange[]): void => {
+      if (changes.filter((change) => this.#noteLease(change)).length > 0) wake();
+      else this.#checkTerm(signal);
+    };
+    const ends = [
+      storeWatch.subscribe(electionsPrefix, { onChanges: wake, onLost: wake }),
+      storeWatch.subscribe(disconnectedPrefix, { onChanges: wake, onLost: wake }),
+      storeWatch.subscribe(leasesPrefix, { onChanges: onLeases, onLost: wake }),
+    ];
+    signal.addEventListener('abort', wake, { once: true });
+    while (!signal.aborted) {
+      await sleep(clock, gatherMs, signal);
+      if (signal.aborted) break;
+      const { signal: changed } = (this.#changed = new AbortController());
+      try {
+        await this.#refresh(signal);
+        if (!changed.aborted) await new Promise((resolve) => changed.addEventListener('abort', resolve));
+      } catch (error) {
+        logger.debug('failed to read the elections', { error: messageOf(error) });
+        await sleep(clock, termCheckMs, changed);
+      }
+    }
+    for (const end of ends) end();
+  }
+
+  /** Returns true if the change may have given an election another holder. */
+  #noteLease({ type, key, kv }: StoreChange): boolean {
+    if (key.startsWith(nodeLeasesPrefix)) return false;
+    if (type === 'delete') {
+      this.#renewedMs.delete(key);
+      return true;
+    }
+    this.#renewedMs.set(key, this.#options.clock.monotonicMs());
+    const lease = this.#parseLease(kv);
+    if (!lease || mirrorsFencedElection(lease)) return false;
+    return (this.#history.get(electionNameOfLease(lease))?.holder ?? '') !== (lease.spec?.holderIdentity ?? '');
+  }
+
+  #checkTerm(signal: AbortSignal): void {
+    const { client, clock, logger } = this.#options;
+    if (client.endpoints.length === 1 || clock.monotonicMs() - this.#termCheckedMs < termCheckMs) return;
+    this.#termCheckedMs = clock.monotonicMs();
+    client.kv.range({ key: electionsPrefix, countOnly: true, serializable: true }, { signal }).then(
+      ({ header }) => header.raftTerm !== this.#storeLeader?.term && this.#changed.abort(),
+      (error: unknown) => logger.debug("failed to read the store's term", { error: messageOf(error) }),
+    );
+  }
+
+  async #refresh(signal: AbortSignal): Promise<void> {
+    const { client, clock } = this.#options;
+    const [keys, marks, ...objects] = await Promise.all([
+      client.kv.range({ ...prefixRange(electionsPrefix), sortTarget: 'create', sortOrder: 'ascend' }, { signal }),
+      client.kv.range({ ...prefixRange(disconnectedPrefix), keysOnly: true }, { signal }),
+      ...leaseRanges.map((range) => client.kv.range(range, { signal })),
+    ]);
+    this.#marks = await this.#unmarkConnected(new Set(marks.kvs.map(keyOf)), signal);
+    const leaseObjects = objects.flatMap(({ kvs }) => kvs).flatMap((kv) => this.#leaseObject(kv) ?? []);
+    const candidacies = keys.kvs.flatMap((kv) => parseCandidacy(kv) ?? []);
+    const fencedNames = new Set(candidacies.map(({ election }) => election));
+    const holders = await Promise.all([
+      this.#findStoreLeader(keys.header.raftTerm, signal),
+      ...[...fencedNames].map((name) => {
+        const line = candidacies.filter(({ election }) => election === name);
+        return this.#fencedHolder(line, leaseObjects.find(({ holder }) => holder.name === name)?.lease, signal);
+      }),
+    ]);
+    const unfenced = leaseObjects.map(({ holder }) => holder).filter(({ name }) => !fencedNames.has(name));
+    // A concurrent refresh may have recorded a later state.
+    if (keys.header.revision < this.#historyRevision) return;
+    this.#historyRevision = keys.header.revision;
+    const all = [...holders.filter((holder) => holder !== undefined), ...unfenced];
+    this.#history = recordHolders(this.#history, all, clock.wallMs());
+  }
+
+  /** Deletes the marks of leases that have a stream on this server, and returns the other marks. */
+  async #unmarkConnected(marks: Set<string>, signal: AbortSignal): Promise<ReadonlySet<string>> {
+    for (const key of [...this.#streams].map(({ lease }) => disconnectedKey(lease))) {
+      if (marks.delete(key)) await this.#options.client.kv.deleteRange({ key }, { signal });
+    }
+    return marks;
+  }
+
+  /** Returns undefined for a Lease that is no election, or that can't be decoded. */
+  #parseLease(kv: KeyValue): Lease | undefined {
+    try {
+      const lease = storedObject(leases.resource, kv).object as Lease;
+      return lease.metadata.labels?.['apiserver.kubernetes.io/identity'] === undefined ? lease : undefined;
+    } catch (error) {
+      this.#options.logger.debug('failed to decode a Lease', { key: keyOf(kv), error: messageOf(error) });
+      return undefined;
+    }
+  }
+
+  #leaseObject(kv: KeyValue): { readonly lease: Lease; readonly holder: Holder } | undefined {
+    const { clock } = this.#options;
+    const lease = this.#parseLease(kv);
+    if (!lease) return undefined;
+    const seenMs = this.#renewedMs.get(keyOf(kv));
+    const writtenMs = Date.parse(lease.spec?.renewTime ?? '') || 0;
+    const ageMs = seenMs === undefined ? clock.wallMs() - writtenMs : clock.monotonicMs() - seenMs;
+    return { lease, holder: leaseHolder(lease, ageMs / 1000) };
+  }
+
+  /** @param line the candidates of one election, oldest first */
+  async #fencedHolder(
+    line: readonly Candidacy[],
+    mirror: Lease | undefined,
+    signal: AbortSignal,
+  ): Promise<Holder | undefined> {
+    const [first] = line;
+    if (!first) return undefined;
+    const isDisconnected = ({ lease }: Candidacy): boolean => this.#marks.has(disconnectedKey(lease));
+    const { ttlSeconds, grantedTtlSeconds } = await this.#options.client.lease.timeToLive(first.lease, { signal });
+    // The store answers -1 for a lease that has just expired.
+    const secondsSinceRenewal = ttlSeconds < 0 ? Infinity : grantedTtlSeconds - ttlSeconds;
+    const times = { durationSeconds: grantedTtlSeconds, secondsSinceRenewal };
+    return {
+      name: first.election,
+      method: 'fenced',
+      holder: first.identity,
+      state: fencedState({ ...times, isDisconnected: isDisconnected(first) }),
+      term: first.createRevision,
+      candidates: line.filter((candidacy) => !isDisconnected(candidacy)).length,
+      since: mirror?.spec?.holderIdentity === first.identity ? mirror.spec.acquireTime : undefined,
+    };
+  }
+
+  /**
+   * @param term the term of a linearizable read, which shows that the leader of that term was alive
+   * @returns undefined if the store does not name its leader
+   */
+  async #findStoreLeader(term: number, signal: AbortSignal): Promise<Holder | undefined> {
+    const { client, logger } = this.#options;
+    if (this.#storeLeader?.term === term) return this.#storeLeader;
+    const limits = { timeoutMs: 2_000, signal };
+    const askForLeader = async (endpoint: string): Promise<bigint> => {
+      const { leader, raftTerm } = await client.maintenance.status(endpoint, limits);
+      if (leader === 0n || raftTerm !== term) throw new Error(`${endpoint} knows no leader of term ${term}`);
+      return leader;
+    };
+    try {
+      const [leader, members] = await Promise.all([
+        Promise.any(client.endpoints.map(askForLeader)),
+        client.cluster.memberList({ ...limits, linearizable: false }),
+      ]);
+      const holder = members.find(({ id }) => id === leader)?.name ?? leader.toString(16);
+      return (this.#storeLeader = { name: builtinElections.store, method: 'raft', holder, state: 'leading', term });
+    } catch (error) {
+      logger.debug("failed to find the store's leader", { error: messageOf(error) });
+      return undefined;
+    }
+  }
+}
+
+function parseCandidacy(kv: KeyValue): Candidacy | undefined {
+  const parts = parseCandidateKey(keyOf(kv));
+  if (!parts) return undefined;
+  // A candidate's proposal may be empty, or any bytes.
+  const identity = Buffer.from(kv.value.subarray(0, 253)).toString() || `lease ${parts.lease}`;
+  return { election: parts.name, identity, lease: kv.lease, createRevision: kv.createRevision };
+}
