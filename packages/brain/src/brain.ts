@@ -43,6 +43,8 @@ export interface Brain extends Running {
    */
   readonly ready: Promise<void>;
   status(): BrainStatus;
+  /** Like `close`, but as others see a crash: leadership is not handed over, and calls that are under way are cut off. */
+  kill(): Promise<void>;
 }
 
 /**
@@ -101,17 +103,27 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
       logger.info('ready to serve client requests', { name: settings.name, clientUrls });
     });
     markHandled(ready);
-    ending.begin(() =>
+    let isKilled = false;
+    const stopAbruptly = (): Promise<void> =>
       endAll([
-        () => stopping.abort(),
-        () => member.handOver(),
-        // Only watches are closed here: they never end by themselves. Calls that wait for the new leader may still be
-        // answered.
-        () => member.machine.watchHub.close(),
-        () => ports.closeToClients(closeGraceMs),
-        () => member.close(),
         () => ports.close(),
-      ]),
+        () => stopping.abort(),
+        () => member.machine.watchHub.close(),
+        () => member.close(),
+      ]);
+    ending.begin(() =>
+      isKilled
+        ? stopAbruptly()
+        : endAll([
+            () => stopping.abort(),
+            () => member.handOver(),
+            // Only watches are closed here: they never end by themselves. Calls that wait for the new leader may still be
+            // answered.
+            () => member.machine.watchHub.close(),
+            () => ports.closeToClients(closeGraceMs),
+            () => member.close(),
+            () => ports.close(),
+          ]),
     );
     return {
       clientUrls,
@@ -120,6 +132,10 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
       stopped: ending.stopped,
       status: () => statusOf(member),
       close: () => ending.close(),
+      kill() {
+        isKilled = true;
+        return ending.close();
+      },
     };
   } catch (error) {
     return await endAfter(error, [() => ports.close()]);

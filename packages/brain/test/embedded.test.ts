@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import t from 'tap';
 import { type Brain, startBrain } from '@flotilla/brain/embedded';
+import { StatusCode } from '@flotilla/wire';
 import { type TestClient, connect, until } from './support/cluster.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -118,3 +119,30 @@ t.test('a port that a directory remembers and another program has is named', asy
   t.testdir({ 'peer-ports.json': `[${port}]` });
   await t.rejects(startBrain({ dataDir }), { code: 'LISTEN_FAILED', message: new RegExp(`127.0.0.1:${port}`) });
 });
+
+for (const place of ['in memory', 'on a directory']) {
+  t.test(`${place}, a killed leader is replaced, and has its address and all data after a restart`, async (t) => {
+    const brain = await startBrain({ members: 3, ...(place === 'on a directory' && { dataDir: t.testdir() }) });
+    t.teardown(() => brain.close());
+    const first = await brain.leader();
+    const index = brain.members.indexOf(first);
+    await write(brain, index, 'before', '1');
+    await t.rejects(first.restart(), { code: 'MEMBER_RUNNING' });
+
+    await first.kill();
+    t.notOk(first.leads);
+    await t.rejects(read(brain, index, 'before'), { status: StatusCode.UNAVAILABLE }, 'it is unavailable');
+    const second = await brain.leader();
+    t.not(second, first);
+    await write(brain, brain.members.indexOf(second), 'during', '2');
+    await first.restart();
+    t.same([await read(brain, index, 'before'), await read(brain, index, 'during')], ['1', '2']);
+
+    await Promise.all(brain.members.map((member) => member.kill()));
+    await Promise.all(brain.members.map((member) => member.restart()));
+    t.equal(await read(brain, index, 'during'), '2', 'the data outlives all members');
+    await brain.close();
+    await t.rejects(first.restart(), { code: 'BRAIN_CLOSED' });
+    await t.rejects(brain.leader(), { code: 'NO_LEADER' });
+  });
+}

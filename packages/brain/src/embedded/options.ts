@@ -28,16 +28,25 @@ export interface BrainMember {
   readonly clientUrl: string;
   /** Whether this member believes that it is the leader. */
   readonly leads: boolean;
-  /** Resolves when the member was closed; rejects when a failure stopped it. */
+  /** Resolves when the member was closed or killed; rejects when a failure stopped it. A restart replaces this promise. */
   readonly stopped: Promise<void>;
-  /** Shuts this member down cleanly; the others continue. It cannot be started again. */
+  /** Shuts this member down cleanly: a leader hands over first. The others continue. */
   close(): Promise<void>;
+  /** Stops this member as a crash would: its connections break, and the others must notice that and elect a leader. */
+  kill(): Promise<void>;
+  /**
+   * Starts a member that was killed or closed, with its data and its ports. Resolves when it serves again, which needs a
+   * quorum. Rejects with the code `MEMBER_RUNNING`, `BRAIN_CLOSED`, or `LISTEN_FAILED` if another program has taken a port.
+   */
+  restart(): Promise<void>;
 }
 
 export interface Brain {
   readonly members: readonly BrainMember[];
   /** The members' addresses in the form that `etcdctl --endpoints` and every etcd client take: `127.0.0.1:PORT`. */
   readonly endpoints: readonly string[];
+  /** Waits until a running member leads, and returns it. Rejects with the code `NO_LEADER` after a minute, or when the brain is closed. */
+  leader(): Promise<BrainMember>;
   /** Shuts all members down cleanly. Idempotent; no port, timer, file handle or thread is left. */
   close(): Promise<void>;
   /** The same, for `await using`. */

@@ -4,19 +4,30 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { OperatingError, endAfter, parseOptions, silentLogger } from '@flotilla/base';
-import { createMemoryDatabases, createMemoryStateDirectory } from '@flotilla/store';
-import { type Brain as Member, startBrain as startMember } from '../brain.ts';
+import {
+  OperatingError,
+  endAfter,
+  parseOptions,
+  silentLogger,
+  sleep,
+  systemClock,
+  timeoutSignal,
+} from '@flotilla/base';
+import { type StateDirectory, createMemoryDatabases, createMemoryStateDirectory } from '@flotilla/store';
+import { startBrain as startMember } from '../brain.ts';
 import { openDisk } from '../disk.ts';
 import { createMemoryFiles } from '../log/memory-files.ts';
 import { type BrainOptionValues, brainOptionTable, brainSettings } from '../config/options.ts';
 import type { BrainOptions } from '../system-environment.ts';
 import type { Brain, BrainMember, StartBrainOptions } from './options.ts';
 import { type PeerPort, closePeerPorts, openPeerPorts } from './peer-ports.ts';
+import { type RestartableMember, restartableMember } from './restartable-member.ts';
 
 export type { Brain, BrainMember, FlagValue, StartBrainOptions } from './options.ts';
 
 const maxMembers = 7;
+const leaderTimeoutMs = 60_000;
+const leaderPollMs = 10;
 /** In memory, segments can be small: starting a new one is cheap. */
 const memorySegmentBytes = 4 * 1024 * 1024;
 const ownFlags = new Set<string>([
@@ -48,22 +59,30 @@ export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> 
   if (dataDir !== undefined) await mkdir(dataDir, { recursive: true, mode: 0o700 });
   const ports = await openPeerPorts(count, dataDir);
   const options = ports.map((_, index) => memberOptions({ index, ports, dataDir, values }));
-  const started = await Promise.allSettled(onOneDisk(options).map((of) => startMember(of)));
+  const started = await Promise.allSettled(
+    onOneDisk(options).map(async (own) => {
+      const first = await startMember(own);
+      return { first, ...restartableMember(first, own) };
+    }),
+  );
   const members = started.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  const closed = new AbortController();
   const close = async (): Promise<void> => {
+    closed.abort();
     // Close all members at once and wait for each, so that nothing stays open even if one fails.
-    const results = await Promise.allSettled(members.map((member) => member.close()));
+    const results = await Promise.allSettled(members.map((member) => member.closeForGood()));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   };
   try {
     for (const result of started) if (result.status === 'rejected') throw result.reason;
-    await Promise.all(members.map((member) => Promise.race([member.ready, member.stopped])));
+    await Promise.all(members.map(({ first }) => Promise.race([first.ready, first.stopped])));
   } catch (error) {
     return await endAfter(error, [close, () => closePeerPorts(ports)]);
   }
   return {
-    members: members.map((member, i) => brainMember(nameOf(i), member)),
-    endpoints: members.flatMap(({ clientUrls }) => clientUrls.map((url) => new URL(url).host)),
+    members: members.map(({ member }) => member),
+    endpoints: members.flatMap(({ first }) => first.clientUrls.map((url) => new URL(url).host)),
+    leader: () => untilLeader(members, closed.signal),
     close,
     [Symbol.asyncDispose]: close,
   };
@@ -120,25 +139,32 @@ function onOneDisk(members: readonly BrainOptions[]): readonly BrainOptions[] {
   return members.map((options) => ({ files, ...options }));
 }
 
-/** The files of one member. */
+/** The files of one member. They outlive the member, so that it can be restarted. */
 function inMemory(): Pick<BrainOptions, 'files' | 'openDatabase' | 'openStateDirectory' | 'segmentBytes'> {
   const databases = createMemoryDatabases({ keepsBatches: false });
+  const files = createMemoryFiles();
+  let stateDirectory: StateDirectory | undefined;
   return {
-    files: createMemoryFiles(),
+    files,
     openDatabase: databases.open,
-    openStateDirectory: (path) => createMemoryStateDirectory(path, databases),
+    openStateDirectory(path) {
+      // The databases are not among the files, and a restarted member takes an empty state directory for a lost one.
+      void files.makeDirectory(join(path, 'databases'));
+      return (stateDirectory ??= createMemoryStateDirectory(path, databases));
+    },
     segmentBytes: memorySegmentBytes,
   };
 }
 
-function brainMember(name: string, member: Member): BrainMember {
-  return {
-    name,
-    clientUrl: member.clientUrls[0] ?? '',
-    get leads() {
-      return member.status().isLeader;
-    },
-    stopped: member.stopped,
-    close: () => member.close(),
-  };
+async function untilLeader(members: readonly RestartableMember[], closed: AbortSignal): Promise<BrainMember> {
+  const signal = AbortSignal.any([closed, timeoutSignal(leaderTimeoutMs)]);
+  while (!signal.aborted) {
+    // A deposed leader may still believe in an older term.
+    const newestTerm = Math.max(...members.map((one) => one.term()));
+    const leader = members.find((one) => one.member.leads && one.term() === newestTerm);
+    if (leader) return leader.member;
+    await sleep(systemClock, leaderPollMs, signal);
+  }
+  const reason = closed.aborted ? 'the brain is closed' : 'a majority of the members must be running';
+  throw new OperatingError('NO_LEADER', `no member leads: ${reason}`);
 }
