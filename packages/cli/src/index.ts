@@ -1,4 +1,7 @@
 /** The parts of the command, for its tests. Nothing of ours imports this package. */
+export { chooseTargets, findDegradations } from './chaos/preconditions.ts';
+export { verificationLines } from './chaos/report.ts';
+export { verifyHistory } from './chaos/verify.ts';
 export { type CertsCommandOptions, runCerts } from './commands/certs.ts';
 export { chooseRunning } from './commands/choose-cluster.ts';
 export { runDown } from './commands/down.ts';

@@ -34,6 +34,8 @@ async function main(): Promise<number> {
     const { runRealCluster } = await import('@flotilla/sdk/real-cluster');
     return runRealCluster(rest.join(' '));
   }
+  // `flotilla chaos` passes this word to a child of its own.
+  if (word === 'chaos-guard' && process.send) return (await import('./chaos/guard.ts')).runGuard();
   const { runProgram } = await import('./program/run-program.ts');
   const code = await runProgram(process.argv);
   // `up` saves its code cache when the cluster is ready. With `--detach` another process does, and this one has run little.

@@ -1,15 +1,29 @@
+import type { ElectionStatus } from '@flotilla/api';
 import { renderChanges, renderSummary, renderView, scheduledBetween } from '@flotilla/cli';
 import type { ClusterView } from '@flotilla/cluster/observe';
 import t from 'tap';
 
 const pod = { name: 'web-1', namespace: 'default', status: 'Running', ready: true, node: 'n1', address: '127.1.0.1' };
 
+const today = (hours: number): string => new Date(new Date().setHours(hours, 0, 0)).toISOString();
+const scheduler: ElectionStatus = {
+  name: 'kube-scheduler',
+  method: 'fenced',
+  holder: 'scheduler-1',
+  state: 'leading',
+  term: 7,
+  changes: [
+    { time: today(11), holder: 'scheduler-1' },
+    { time: today(10), holder: 'scheduler-2' },
+  ],
+};
+
 const view: ClusterView = {
   members: [
     { endpoint: '127.0.0.1:1', status: 'leader', term: 2, revision: 10 },
     { endpoint: '127.0.0.1:2', status: 'follower', term: 2, revision: 10 },
   ],
-  leaders: new Map([['kube-scheduler', 'scheduler-1']]),
+  elections: [scheduler],
   nodes: [{ name: 'n1', ready: true }],
   pods: [pod],
   apiAnswers: true,
@@ -37,8 +51,8 @@ void t.test('a view is a few tables', (t) => {
 PROCESS   STATE   PID   RESTARTS
 brain-1   ready   7     1
 
-ELECTION         LEADER
-kube-scheduler   scheduler-1
+ELECTION         LEADER        RECENT CHANGES
+kube-scheduler   scheduler-1   11:00:00 scheduler-1, 10:00:00 scheduler-2
 
 NODE   STATE
 n1     Ready
@@ -61,7 +75,7 @@ void t.test('between two views only what changed is said', (t) => {
       { endpoint: '127.0.0.1:1', status: 'down', term: 0, revision: 0 },
       { endpoint: '127.0.0.1:2', status: 'leader', term: 3, revision: 11 },
     ],
-    leaders: new Map([['kube-scheduler', 'scheduler-2']]),
+    elections: [{ ...scheduler, holder: 'scheduler-2' }],
     nodes: [{ name: 'n1', ready: false }],
     pods: [{ ...pod, name: 'web-2', status: 'Pending', ready: false, node: '' }],
   };
@@ -73,7 +87,7 @@ void t.test('between two views only what changed is said', (t) => {
     'pod default/web-2: Pending',
     'pod default/web-1 is gone',
   ]);
-  const away = { ...view, apiAnswers: false, leaders: new Map<string, string>(), nodes: [], pods: [] };
+  const away = { ...view, apiAnswers: false, elections: [], nodes: [], pods: [] };
   t.same(renderChanges(view, away), ['no API server answers'], 'what cannot be seen is not called gone');
   t.end();
 });
@@ -95,9 +109,9 @@ void t.test('the live picture has a line for each component', (t) => {
     renderSummary(view, terminal).join('\n'),
     `Cluster local: all is well
 
-brain         2/2 ready   brain-1 leads
+brain         2/2 ready
 apiserver     2/2 ready
-scheduler     2/2 ready   scheduler-1 leads
+scheduler     2/2 ready   scheduler-1 leads since 11:00:00, after scheduler-2
 controllers   2/2 ready
 dns           2/2 ready
 kubelet       2/2 ready
@@ -159,4 +173,34 @@ t.test('pods that are too many to follow are shown as a number', async (t) => {
   t.same(renderChanges(large(900), view), ['pods: 1']);
   const text = renderSummary(large(900), terminal).join('\n');
   t.match(text, /^Cluster local: the components are well\n[^]*nodes +1\/1 ready\npods +900 +too many to follow/);
+});
+
+t.test('a dead leader is never said to lead, and the cluster is not called well', async (t) => {
+  const killed = terminal.processes.map((one) =>
+    one.name === 'scheduler-1' ? { ...one, pid: undefined, state: 'waiting' } : one,
+  );
+  const cases = {
+    'its process was killed': { election: scheduler, processes: killed },
+    'its process is back, while the old lease lasts': {
+      election: { ...scheduler, state: 'disconnected' },
+      processes: terminal.processes,
+    },
+    'it hangs': { election: { ...scheduler, state: 'overdue' }, processes: terminal.processes },
+    'it is a program of the user': {
+      election: { ...scheduler, name: 'mine', state: 'disconnected' },
+      processes: terminal.processes,
+    },
+    'its lease has expired': { election: { ...scheduler, holder: '', state: 'vacant' }, processes: terminal.processes },
+  } as const;
+  for (const [title, { election, processes }] of Object.entries(cases)) {
+    const seen = { ...view, elections: [election] };
+    const text = renderSummary(seen, { ...terminal, processes }).join('\n');
+    t.notMatch(text, /is well|scheduler-1 leads/, title);
+    t.match(text, new RegExp(`! ${election.name} has no (working )?leader[^]*nobody leads`), title);
+    t.match(renderView(seen, processes), new RegExp(`\n${election.name} +nobody`), title);
+  }
+  const ended = { ...scheduler, name: 'mine', holder: '', state: 'vacant' } as const;
+  t.match(renderSummary({ ...view, elections: [ended] }, terminal)[0], 'all is well', "a user's program may end");
+  const theirs = renderSummary({ ...view, elections: [{ ...scheduler, name: 'mine' }] }, terminal).join('\n');
+  t.match(theirs, /\nelection +mine: scheduler-1 leads since 11:00:00/);
 });

@@ -50,7 +50,7 @@ export { contextNameOf } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
 export { failWhenMoved, isCopy, markAsOriginal } from './state/origin.ts';
 export { isServer, readMachineRecord } from './state/machine-record.ts';
-export { processIdentity } from './state/process-identity.ts';
+export { type KnownProcess, childProcess, isPaused, processIdentity, signalProcess } from './state/process-identity.ts';
 export {
   type RunningCluster,
   type RunningProcess,

@@ -2,6 +2,7 @@
 import { sized } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { until } from '../support/until.ts';
 import { startMachine, startMachineCluster } from './machines.ts';
 import { testRecovery } from './recovery.ts';
 
@@ -21,7 +22,9 @@ async function testOneServer(t: Test): Promise<void> {
   await host.sh('flotilla leave --force');
   await startMachine(host, 'restore', '/run/backup', '--passphrase-file=/run/passphrase').ready();
   t.equal(await marks(), 'mark-1', 'a restore brings back what the backup has');
-  t.match(await host.sh('flotilla status'), /^All is well[^]*voter +leader/);
+  // The leases of the leaders in the backup have to expire first.
+  const isWell = async (): Promise<boolean> => /^All is well[^]*voter +leader/.test(await host.sh('flotilla status'));
+  await t.resolves(until('status says that all is well', isWell));
 }
 
 void t.test(

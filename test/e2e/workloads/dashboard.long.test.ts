@@ -54,6 +54,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     await page.goto(link);
     await shows(t, region('Needs attention'), 'Nothing is pending');
     await shows(t, rows('Store'), /brain-\d.*\dleader\d/);
+    await shows(t, rows('Elections'), /kube-scheduler.*scheduler-\d.*scheduler-\d, \w+ ago/);
     await shows(t, rows('Nodes'), /node-1.*Ready/);
     await kubectl('apply -f -', readFileSync(exampleManifest, 'utf8'));
     const picky = { metadata: { finalizers: ['example.com/hold'] }, spec: { nodeSelector: { disk: 'gold' } } };

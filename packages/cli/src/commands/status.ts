@@ -2,6 +2,7 @@
 import { systemClock } from '@flotilla/base';
 import { observeCluster, openAdminClients } from '@flotilla/cluster/observe';
 import { volumeProblems } from '@flotilla/cluster/volume-problems';
+import { electionProblems } from '../view/elections.ts';
 import { renderView } from '../view/render.ts';
 import {
   type ClusterChoice,
@@ -24,7 +25,9 @@ export async function statusText(choice: KubeconfigChoice, program: ProgramConte
   ]);
   if (state) return renderMachines(await machineStatus(machineContext({ stateDir: state.root }, program)));
   return renderMachines(
-    await withClient(kubeconfig ?? '', (api) => clusterStatus(api, { clock: systemClock, signal: program.signal })),
+    await withClient(kubeconfig ?? '', (api, access) =>
+      clusterStatus({ api, access }, { clock: systemClock, signal: program.signal }),
+    ),
   );
 }
 
@@ -40,7 +43,9 @@ async function localStatus(choice: ClusterChoice): Promise<string> {
     const head = `cluster ${cluster} (${configFile}) is ${state}: ${server}, supervisor process ${pid}`;
     const sentence = pods === '' ? '' : `\n${pods}`;
     const ofVolumes = ready ? await volumeProblems({ api: admin.api, clock: systemClock, signal }) : [];
-    const problems = [...(running.problems ?? []), ...ofVolumes].map((problem) => `\n! ${problem}`).join('');
+    const problems = [...electionProblems(view, processes), ...(running.problems ?? []), ...ofVolumes]
+      .map((problem) => `\n! ${problem}`)
+      .join('');
     return `${head}${sentence}${problems}\n\n${renderView(view, processes)}`;
   } finally {
     admin.close();

@@ -1,10 +1,14 @@
 /** An API client for the duration of one command. */
-import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { type ApiClient, type KubeconfigOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 
-export async function withClient<T>(kubeconfig: string, use: (client: ApiClient) => Promise<T>): Promise<T> {
-  const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
+export async function withClient<T>(
+  kubeconfig: string,
+  use: (client: ApiClient, access: KubeconfigOptions) => Promise<T>,
+): Promise<T> {
+  const access = await loadKubeconfig(kubeconfig);
+  const client = createApiClient({ ...access, transport: 'rest' });
   try {
-    return await use(client);
+    return await use(client, access);
   } finally {
     client.close();
   }

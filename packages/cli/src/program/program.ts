@@ -12,6 +12,7 @@ import { addAddonsCommands, addDockerEnvCommand } from './addons.ts';
 import { addBackupCommands } from './backup.ts';
 import { certsHelp, runCerts } from '../commands/certs.ts';
 import { type ClusterChoice, chooseKubeconfig, namedCluster } from '../commands/choose-cluster.ts';
+import { addChaosCommand } from './chaos.ts';
 import { type KubeFlags, withKube, withNameArgument, withNamedChoice, withState } from './cluster-flags.ts';
 import { addClustersCommands } from './clusters.ts';
 import { addCompletionCommands } from './completion.ts';
@@ -42,6 +43,7 @@ export function createProgram(context: ProgramContext): Command {
   program.commandsGroup('A local cluster:');
   addUpCommand(program, context);
   addLocalCommands(program, context);
+  addChaosCommand(program, context);
   addVolumeCommands(program, context);
   program.commandsGroup('A cluster of several machines (as root):');
   addMachineCommands(program, context);

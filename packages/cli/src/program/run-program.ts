@@ -11,7 +11,7 @@ import { tellParent } from '../up/detached.ts';
 const debounceMs = 500;
 
 /** When one of these is cut short, that must not look like a success. */
-const mustFinish = ['image', 'volume', 'compose', 'clusters'];
+const mustFinish = ['chaos', 'image', 'volume', 'compose', 'clusters'];
 
 /** Commands of minikube, kind and k3d → ours. By spelling alone, `stop` would lead to `top`. */
 const counterparts = new Map([

@@ -6,7 +6,7 @@ import type { Clock } from '@flotilla/base';
 
 /** After a change (a restart, an election), most of what follows is over by this time. */
 const settledMs = 10_000;
-/** The store and the elections do not announce a new leader, so the view asks again after this time. */
+/** Nothing announces a new leader of the store, or a leader that hangs, so the view asks again after this time. */
 const restMs = 10_000;
 
 export class Activity {

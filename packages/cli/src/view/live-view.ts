@@ -3,7 +3,7 @@ import { type Clock, sleep } from '@flotilla/base';
 import type { AdminClients, RunningProcess } from '@flotilla/cluster';
 import { Activity } from './activity.ts';
 import { followObjects } from './followed-objects.ts';
-import { type ClusterView, observeCluster } from '@flotilla/cluster/observe';
+import { type ClusterView, followElections, observeCluster } from '@flotilla/cluster/observe';
 import { renderChanges, scheduledBetween } from './render.ts';
 import type { LiveScreen } from '../terminal/screen.ts';
 import { type Frame, renderSummary } from './summary.ts';
@@ -23,6 +23,7 @@ const periodMs = 1000;
 export async function runLiveView({ admin, screen, frame, processes, clock, signal }: LiveViewOptions): Promise<void> {
   const activity = new Activity(clock);
   const objects = followObjects(admin.api, { onChange: activity.note });
+  const elections = followElections(admin, { onChange: activity.note, clock, signal });
   let before: ClusterView | undefined;
   let lookedMs = clock.monotonicMs();
   let statesBefore = '';
@@ -32,7 +33,7 @@ export async function runLiveView({ admin, screen, frame, processes, clock, sign
     if (states.join() !== statesBefore) activity.note();
     statesBefore = states.join();
     if (activity.takeTurn()) {
-      const view = await observeCluster(admin, signal, objects.read);
+      const view = await observeCluster(admin, signal, { objects: objects.read, elections: elections.read });
       if (signal.aborted) break;
       const changes = before ? renderChanges(before, view) : [];
       if (changes.length > 0) activity.note();
@@ -51,5 +52,5 @@ export async function runLiveView({ admin, screen, frame, processes, clock, sign
     if (latest && screen.isTerminal) screen.draw((size) => renderSummary(latest, { ...shown, ...size }));
     await sleep(clock, periodMs, signal);
   }
-  await objects.close();
+  await Promise.all([objects.close(), elections.close()]);
 }

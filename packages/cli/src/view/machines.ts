@@ -2,9 +2,17 @@
 import { type ClusterStatus, faultTolerance } from '@flotilla/cluster/maintenance';
 import { printable, textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
+import { electionTable } from './elections.ts';
 import { processTable } from './render.ts';
 
-export function renderMachines({ problems, members, nodes, lastBackupMs, processes }: ClusterStatus): string {
+export function renderMachines({
+  problems,
+  members,
+  elections,
+  nodes,
+  lastBackupMs,
+  processes,
+}: ClusterStatus): string {
   const time = (ms: number | undefined): string => (ms === undefined ? '-' : timeText(ms));
   const table = (heading: readonly string[], rows: readonly (readonly string[])[]): string =>
     rows.length === 0 ? '' : textTable([heading, ...rows]);
@@ -24,6 +32,7 @@ export function renderMachines({ problems, members, nodes, lastBackupMs, process
         state === 'down' ? '-' : String(lag),
       ]),
     ),
+    electionTable(elections),
     table(
       ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'VERSION', 'CERTIFICATES EXPIRE', 'LAST SNAPSHOT'],
       nodes.map(({ name, address, role, problem, version, certificatesExpireMs, lastSnapshotMs }) => [

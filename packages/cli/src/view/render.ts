@@ -1,7 +1,8 @@
 /** A cluster's view as text: whole for `flotilla status`, and as lines of changes for `flotilla up` without a terminal. */
 import type { RunningProcess } from '@flotilla/cluster';
-import { textTable } from '../terminal/text-table.ts';
+import { printable, textTable } from '../terminal/text-table.ts';
 import type { ClusterView, PodView } from '@flotilla/cluster/observe';
+import { currentElections, electionTable, leaderText } from './elections.ts';
 
 export function renderView(view: ClusterView, processes: readonly RunningProcess[]): string {
   const sections = [
@@ -10,7 +11,7 @@ export function renderView(view: ClusterView, processes: readonly RunningProcess
       ...view.members.map(({ endpoint, status, term, revision }) => [endpoint, status, String(term), String(revision)]),
     ]),
     processTable(processes),
-    view.apiAnswers ? leaderSection(view) : 'no API server answers',
+    view.apiAnswers ? electionTable(currentElections(view, processes)) : 'no API server answers',
     textTable([['NODE', 'STATE'], ...view.nodes.map(({ name, ready }) => [name, ready ? 'Ready' : 'NotReady'])]),
     schedulingSection(view),
     podSection(view),
@@ -26,11 +27,6 @@ export function processTable(processes: readonly RunningProcess[]): string {
 
 function processRow({ name, state, pid, restarts }: RunningProcess): readonly string[] {
   return [name, state, pid === undefined ? '' : String(pid), String(restarts)];
-}
-
-function leaderSection({ leaders }: ClusterView): string {
-  if (leaders.size === 0) return '';
-  return textTable([['ELECTION', 'LEADER'], ...[...leaders].map(([name, holder]) => [name, holder || 'nobody'])]);
 }
 
 export function waitsForNode({ status, node }: PodView): boolean {
@@ -79,8 +75,10 @@ export function renderChanges(before: ClusterView, after: ClusterView): readonly
     after.apiAnswers ? 'the API answers' : 'no API server answers',
   );
   if (!after.apiAnswers || !before.apiAnswers) return lines;
-  for (const [name, holder] of after.leaders) {
-    note(before.leaders.get(name), holder, `${name} is led by ${holder || 'nobody'}`);
+  // The lines of the members already tell who leads the store.
+  for (const election of after.elections.filter(({ method }) => method !== 'raft')) {
+    const was = before.elections.find(({ name }) => name === election.name);
+    note(was && leaderText(was), leaderText(election), printable(`${election.name} is led by ${leaderText(election)}`));
   }
   for (const kind of ['nodes', 'pods'] as const) {
     const [was, is] = [before.counted?.[kind], after.counted?.[kind]];

@@ -1,10 +1,12 @@
 /**
- * The picture of `flotilla up`: problems, a line for each component, pods, and the commands to type next. When the terminal is too small,
+ * The picture of `flotilla up`: problems, a line for each component and election, pods, and the commands to type next. When the terminal is too small,
  * pods go first, then components, then problems. `flotilla status` shows everything.
  */
+import { builtinElections } from '@flotilla/api';
 import { textTable } from '../terminal/text-table.ts';
 import type { RunningProcess } from '@flotilla/cluster';
 import type { ClusterView, PodView } from '@flotilla/cluster/observe';
+import { currentElections, electionProblems, leadershipText } from './elections.ts';
 import { podKey, waitsForNode } from './render.ts';
 import type { ScreenSize } from '../terminal/screen.ts';
 
@@ -22,9 +24,10 @@ export interface SummaryOptions extends Frame, ScreenSize {
 
 const maxProblemLines = 4;
 /** Component → the name of its election. */
-const elections: Readonly<Record<string, string>> = {
-  scheduler: 'kube-scheduler',
-  controllers: 'kube-controller-manager',
+const componentElections: Readonly<Record<string, string>> = {
+  brain: builtinElections.store,
+  scheduler: builtinElections.scheduler,
+  controllers: builtinElections.controllers,
 };
 
 export function renderSummary(view: ClusterView, options: SummaryOptions): readonly string[] {
@@ -49,6 +52,7 @@ function problemsOf(view: ClusterView, processes: readonly RunningProcess[]): re
     ...(apiAnswers ? [] : ['no API server answers']),
     ...processes.filter((one) => !serves(one)).map(({ name, state }) => `${name} is not ready (${state})`),
     ...members.filter(({ status }) => status === 'down').map(({ endpoint }) => `member ${endpoint} does not answer`),
+    ...electionProblems(view, processes),
     ...nodes.filter(({ ready }) => !ready).map(({ name }) => `node ${name} is not ready`),
     ...pods
       .filter(isTroubled)
@@ -64,18 +68,24 @@ function isTroubled({ ready, status }: PodView): boolean {
   return !ready && !['Completed', 'Succeeded', 'Terminating'].includes(status);
 }
 
+/** A component's line tells who leads its election. The elections of add-ons and of users get lines of their own. */
 function componentRows(view: ClusterView, processes: readonly RunningProcess[]): readonly string[][] {
-  return [...new Set(processes.map(({ component }) => component))].map((component) => {
+  const elections = currentElections(view, processes);
+  const components = [...new Set(processes.map(({ component }) => component))];
+  const rows = components.map((component) => {
     const own = processes.filter((one) => one.component === component);
     const restarts = own.reduce((sum, one) => sum + one.restarts, 0);
-    // The members are started and observed in the order of the config.
-    const leader =
-      component === 'brain'
-        ? own[view.members.findIndex(({ status }) => status === 'leader')]?.name
-        : view.leaders.get(elections[component] ?? '');
-    const notes = [...(leader ? [`${leader} leads`] : []), ...(restarts > 0 ? [counted(restarts, 'restart')] : [])];
+    const election = elections.find(({ name }) => name === componentElections[component]);
+    const notes = [
+      ...(restarts > 0 ? [counted(restarts, 'restart')] : []),
+      ...(election ? [leadershipText(election)] : []),
+    ];
     return [component, `${own.filter(serves).length}/${own.length} ready`, notes.join(', ')];
   });
+  const others = elections.filter(
+    ({ name }) => !components.some((component) => componentElections[component] === name),
+  );
+  return [...rows, ...others.map((election) => ['election', '', `${election.name}: ${leadershipText(election)}`])];
 }
 
 function objectRows(

@@ -1,7 +1,7 @@
 /** The one way to run a cluster: plan the components of a spec, and hand them to the component manager. */
 import { type Clock, OperatingError, markHandled, sleep } from '@flotilla/base';
 import type { Outputs, Shared } from '../components/component.ts';
-import type { ProcessEvent } from '../manager/supervised-process.ts';
+import type { ProcessControl, ProcessEvent } from '../manager/supervised-process.ts';
 import { planComponents } from '../plan/catalog.ts';
 import type { ClusterSpec } from '../spec.ts';
 import type { RunningProcess } from '../state/running-file.ts';
@@ -27,6 +27,8 @@ export interface Assembly {
   readonly failed: Promise<never>;
   /** The daemons that have been launched. */
   readonly processes: readonly RunningProcess[];
+  /** Returns the control of a daemon that has a process of its own. @throws OperatingError `NO_SUCH_PROCESS` */
+  readonly control: (name: string) => ProcessControl;
   /** Names of the components that have been launched but are not ready yet. */
   readonly starting: readonly string[];
   readonly shared: Shared;
@@ -81,6 +83,13 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
         if (!isDaemon || !instance) return [];
         return { name, component: kind, pid: instance.pid, state: instance.state, restarts: instance.restarts };
       });
+    },
+    control(name) {
+      const controlled = manager.components.filter(({ instance }) => instance?.control);
+      const control = controlled.find(({ plan }) => plan.name === name)?.instance?.control;
+      if (control) return control;
+      const names = controlled.map(({ plan }) => plan.name).join(', ');
+      throw new OperatingError('NO_SUCH_PROCESS', `the cluster has no process named ${name}; it has ${names}`);
     },
     get starting() {
       return manager.components.flatMap(({ plan, instance }) =>

@@ -22,7 +22,12 @@ import {
 } from '../components/component.ts';
 import { sizedEnvironment } from '../components/v8-flags.ts';
 import type { ComponentInstance } from '../manager/component-manager.ts';
-import { type ProcessEvent, type ProcessState, startSupervisedProcess } from '../manager/supervised-process.ts';
+import {
+  type ProcessControl,
+  type ProcessEvent,
+  type ProcessState,
+  startSupervisedProcess,
+} from '../manager/supervised-process.ts';
 import { packageFiles } from '../package-files.ts';
 import { loadComponent } from '../plan/catalog.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
@@ -32,6 +37,8 @@ export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | '
   readonly pid: number | undefined;
   readonly state: ProcessState;
   readonly restarts: number;
+  /** Absent for a component that runs in this process. */
+  readonly control?: ProcessControl;
   /** Undefined unless it is ready. */
   readonly acceptor: Acceptor | undefined;
 }

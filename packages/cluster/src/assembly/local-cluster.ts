@@ -42,6 +42,8 @@ export interface LocalClusterOptions
   readonly stateBase: string;
   /** Whether to forget what `flotilla node` has changed. Default: false. */
   readonly resetsNodes?: boolean;
+  /** The number of simulated nodes, in addition to the config's. Default: 0. */
+  readonly simulatedNodes?: number;
   /** Aborted to stop the cluster. */
   readonly signal: AbortSignal;
   /** Aborted to kill the pods instead of waiting for them when the cluster stops. */
@@ -69,6 +71,7 @@ export interface LocalCluster {
   readonly ranges: Ranges;
   readonly admin: AdminClients;
   readonly processes: () => readonly RunningProcess[];
+  readonly control: Assembly['control'];
   /** Shows a problem in `up` and `status`, until the same source reports undefined. */
   readonly onProblem: (source: string, problem: string | undefined) => void;
 }
@@ -104,7 +107,15 @@ export async function withLocalCluster(
   const contextName = contextNameOf(state);
   const firstName = existsSync(state.firstName) ? readFileSync(state.firstName, 'utf8') : undefined;
   const currentSpec = (): ClusterSpec => ({
-    ...localSpec(config, { stateDirectory: state.root, runtime, ranges, firstPeerPorts, nodeChanges, initialNodes }),
+    ...localSpec(config, {
+      stateDirectory: state.root,
+      runtime,
+      ranges,
+      firstPeerPorts,
+      nodeChanges,
+      initialNodes,
+      simulatedNodes: options.simulatedNodes,
+    }),
     contextName,
     firstName,
     grpcEngine: options.grpcEngine,
@@ -212,7 +223,15 @@ export async function withLocalCluster(
     };
     const ready = becomeReady();
     const unready = await Promise.race([ready, late]);
-    const shown = whileUp({ state, ranges, admin, unready, onProblem, processes: () => assembly.processes });
+    const shown = whileUp({
+      state,
+      ranges,
+      admin,
+      unready,
+      onProblem,
+      processes: () => assembly.processes,
+      control: assembly.control,
+    });
     await Promise.race([shown, ready.then(() => shown)]);
   }
 

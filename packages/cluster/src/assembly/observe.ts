@@ -1,10 +1,13 @@
 /** Reads the state of a running cluster over the etcd API and the Kubernetes API, like any other client. */
-import { type Lease, type Node, type Pod, leases, nodes, podSummary, pods } from '@flotilla/api';
+import { type ElectionStatus, type Node, type Pod, nodes, podSummary, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { AdminClients } from '../components/component.ts';
+import { type ElectionReader, readElections } from './elections.ts';
 
+export { type ElectionReader, followElections, openElectionReader, readElections } from './elections.ts';
+export { type Leader, type LeaderRole, componentKinds, findLeader, leaderRoles } from './leaders.ts';
 export { openAdminClients, openStoreClient } from '../components/admin.ts';
 
 export interface MemberView {
@@ -16,8 +19,7 @@ export interface MemberView {
 
 export interface ClusterView {
   readonly members: readonly MemberView[];
-  /** Election → who leads, or the empty string. */
-  readonly leaders: ReadonlyMap<string, string>;
+  readonly elections: readonly ElectionStatus[];
   readonly nodes: readonly { readonly name: string; readonly ready: boolean }[];
   readonly pods: readonly PodView[];
   /** The number of nodes or pods, if there are too many to follow. Their list is then empty. */
@@ -50,14 +52,21 @@ function listObjects(api: ApiClient): ReadObjects {
   };
 }
 
+export interface Readers {
+  /** Default: lists all nodes and pods. */
+  readonly objects?: ReadObjects;
+  /** Default: asks over a new connection. */
+  readonly elections?: ElectionReader['read'];
+}
+
 export async function observeCluster(
-  { etcd, endpoints, api }: AdminClients,
+  { etcd, endpoints, api, access }: AdminClients,
   signal: AbortSignal,
-  read = listObjects(api),
+  { objects = listObjects(api), elections = (limited) => readElections(access, limited) }: Readers = {},
 ): Promise<ClusterView> {
   const members = Promise.all(endpoints.map((endpoint) => observeMember(etcd, endpoint, signal)));
-  const objects = observeObjects(api, read, AbortSignal.any([signal, timeoutSignal(limits.timeoutMs)]));
-  return { members: await members, ...(await objects) };
+  const ofApi = observeObjects({ objects, elections }, AbortSignal.any([signal, timeoutSignal(limits.timeoutMs)]));
+  return { members: await members, ...(await ofApi) };
 }
 
 async function observeMember(etcd: EtcdClient, endpoint: string, signal: AbortSignal): Promise<MemberView> {
@@ -72,27 +81,16 @@ async function observeMember(etcd: EtcdClient, endpoint: string, signal: AbortSi
   }
 }
 
-type ObjectsView = Pick<ClusterView, 'leaders' | 'nodes' | 'pods' | 'counted' | 'apiAnswers'>;
+type ObjectsView = Pick<ClusterView, 'elections' | 'nodes' | 'pods' | 'counted' | 'apiAnswers'>;
 
-async function observeObjects(api: ApiClient, read: ReadObjects, signal: AbortSignal): Promise<ObjectsView> {
+async function observeObjects(read: Required<Readers>, signal: AbortSignal): Promise<ObjectsView> {
   try {
-    const [leaseList, objects] = await Promise.all([
-      api.resource(leases).list({ namespace: 'kube-system', signal }),
-      read(signal),
-    ]);
-    return {
-      leaders: new Map(leaseList.items.map((lease) => [lease.metadata.name ?? '', holderOf(lease)])),
-      ...objects,
-      apiAnswers: true,
-    };
+    const [elections, objects] = await Promise.all([read.elections(signal), read.objects(signal)]);
+    return { elections, ...objects, apiAnswers: true };
   } catch (error) {
     if (!(error instanceof Error)) throw error;
-    return { leaders: new Map(), nodes: [], pods: [], apiAnswers: false };
+    return { elections: [], nodes: [], pods: [], apiAnswers: false };
   }
-}
-
-function holderOf({ spec }: Lease): string {
-  return spec?.holderIdentity ?? '';
 }
 
 function isReady({ status }: Node | Pod): boolean {

@@ -46,7 +46,10 @@ export async function untilReady(options: ReadinessOptions): Promise<void> {
 
 async function whatIsMissing(options: ReadinessOptions): Promise<string | undefined> {
   const { admin, config, signal } = options;
-  const view = await observeCluster(admin, signal, ownNodes(options));
+  const view = await observeCluster(admin, signal, {
+    objects: ownNodes(options),
+    elections: () => Promise.resolve([]),
+  });
   if (!view.members.some(({ status }) => status === 'leader')) return 'the members have elected no leader';
   if (!view.apiAnswers) return 'no API server answers';
   const elections = [

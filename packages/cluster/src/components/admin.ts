@@ -27,7 +27,7 @@ export const adminClients: Component<AdminOptions> = {
 };
 
 export async function openAdminClients({ kubeconfig, store }: AdminOptions): Promise<AdminClients & { close(): void }> {
-  const access = await loadKubeconfig(kubeconfig);
+  let access = await loadKubeconfig(kubeconfig);
   let etcd = openStoreClient(store);
   const { client: api, renew } = createRenewableClient({
     ...access,
@@ -38,11 +38,14 @@ export async function openAdminClients({ kubeconfig, store }: AdminOptions): Pro
   // The certificate for the store is renewed just before the kubeconfig's.
   const renewals = followKubeconfig(kubeconfig, access, (credential) => {
     renew(credential);
+    access = { ...access, ...(access.tls && { tls: { ...access.tls, ...credential } }) };
     etcd.close();
     etcd = openStoreClient(store);
   });
   return {
-    access,
+    get access() {
+      return access;
+    },
     api,
     get etcd() {
       return etcd;

@@ -124,6 +124,7 @@ export interface Shared {
 
 /** Clients with the administrator's credentials. */
 export interface AdminClients {
+  /** Another object after the certificates have been renewed. */
   readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
   readonly api: ApiClient;
   /** Another client after the certificates have been renewed. */

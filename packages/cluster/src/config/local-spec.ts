@@ -34,6 +34,8 @@ export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
   readonly nodeChanges?: NodeChanges;
   /** The number of nodes with which the cluster was started. Default: all. */
   readonly initialNodes?: number;
+  /** Default: none. */
+  readonly simulatedNodes?: number | undefined;
 }
 
 /** @param config with all ports set */
@@ -44,6 +46,7 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Clu
     ranges = plannedRanges(config),
     nodeChanges = noNodeChanges,
     initialNodes = Infinity,
+    simulatedNodes = 0,
   } = options;
   const { name, brain, nodes, images, electionTtlSeconds } = config;
   const isSandbox = runtime.type === 'sandbox';
@@ -55,7 +58,12 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Clu
     name,
     stateDirectory,
     machines: [
-      { name: 'localhost', address: loopback, gateway: gatewayRole(config, ranges) },
+      {
+        name: 'localhost',
+        address: loopback,
+        gateway: gatewayRole(config, ranges),
+        ...(simulatedNodes > 0 && { simulatedNodes }),
+      },
       ...servers(config),
       ...workers(config, runtime, ranges).map((worker, i) => ({
         ...worker,

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
 import { OperatingError, endAll, sleep } from '@flotilla/base';
 import { openStoreClient } from '../components/admin.ts';
+import type { AdminClients } from '../components/component.ts';
 import { apiServerName, openApiProbe } from '../components/host/api-probe.ts';
 import type { StoreAdmin } from '../components/host/membership/members.ts';
 import { adminCredential, nodeCertificateFile } from '../components/host/node-credential.ts';
@@ -32,15 +33,17 @@ const probeRounds = 4;
 export async function withClients<T>(
   context: MachineContext,
   record: MachineRecord,
-  use: (clients: ClusterClients) => Promise<T>,
+  use: (clients: ClusterClients, access: AdminClients['access']) => Promise<T>,
 ): Promise<T> {
-  if (record.role === 'worker') return await withNodeClient(context, record, (api) => use({ api, store: undefined }));
+  if (record.role === 'worker')
+    return await withNodeClient(context, record, (api, access) => use({ api, store: undefined }, access));
   const { state } = context;
   const server = await findServer(context, record);
-  const api = openApi(state, server, adminCredential(state));
+  const access = accessTo(state, server, adminCredential(state));
+  const api = createApiClient({ ...access, transport: 'rest' });
   const store = openStore(context, { record, first: splitHostPort(server).host });
   try {
-    return await use({ api, store });
+    return await use({ api, store }, access);
   } finally {
     await endAll([() => api.close(), () => store?.etcd.close()]);
   }
@@ -50,20 +53,21 @@ export async function withClients<T>(
 export async function withNodeClient<T>(
   context: MachineContext,
   record: MachineRecord,
-  use: (api: ApiClient) => Promise<T>,
+  use: (api: ApiClient, access: AdminClients['access']) => Promise<T>,
 ): Promise<T> {
   const pair = readFileSync(nodeCertificateFile(context.state, record.nodeName), 'utf8');
-  const api = openApi(context.state, await findServer(context, record), { cert: pair, key: pair });
-  return await use(api).finally(() => api.close());
+  const access = accessTo(context.state, await findServer(context, record), { cert: pair, key: pair });
+  const api = createApiClient({ ...access, transport: 'rest' });
+  return await use(api, access).finally(() => api.close());
 }
 
-function openApi(
+function accessTo(
   { pki }: StateDirectory,
   server: string,
   credential: { readonly cert: string; readonly key: string },
-): ApiClient {
+): AdminClients['access'] {
   const tls = { ca: readFileSync(certificateFiles(pki, 'ca').certificate), ...credential, serverName: apiServerName };
-  return createApiClient({ server: `https://${server}`, tls, transport: 'rest' });
+  return { server: `https://${server}`, tls };
 }
 
 /** @returns `host:port`. @throws OperatingError `CLUSTER_UNREACHABLE` */

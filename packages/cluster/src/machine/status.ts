@@ -1,10 +1,12 @@
 /** Gathers what `flotilla status` shows of a cluster of machines, and says what is wrong with it. */
-import { type Node, configMaps, nodes } from '@flotilla/api';
-import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { durationMs, messageOf } from '@flotilla/base';
+import { type ElectionStatus, type Node, configMaps, electionProblem, nodes } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
+import { durationMs, messageOf, timeoutSignal } from '@flotilla/base';
+import { readElections } from '../assembly/elections.ts';
 import { newestGeneration, ownGeneration } from '../backup/generation.ts';
 import { type BackupReport, backupProblems } from '../backup/schedule/timing.ts';
 import { readSchedule } from '../backup/snapshots.ts';
+import type { AdminClients } from '../components/component.ts';
 import { type MemberReport, nodeReport } from '../components/host/reports.ts';
 import { observeMembers } from '../components/host/store-report.ts';
 import { machinePorts } from '../config/machine-spec.ts';
@@ -35,12 +37,14 @@ export interface ClusterStatus {
   /** A sentence each, causes before their effects. */
   readonly problems: readonly string[];
   readonly members: readonly MemberReport[];
+  readonly elections: readonly ElectionStatus[];
   readonly nodes: readonly NodeStatus[];
   readonly lastBackupMs: number | undefined;
   /** Those of this machine, if it is part of the cluster. */
   readonly processes: readonly RunningProcess[];
 }
 
+const electionsTimeoutMs = 10_000;
 const dayMs = 86_400_000;
 /** A certificate of one year is renewed with 120 days left. */
 const expiryWarningMs = 30 * dayMs;
@@ -49,17 +53,19 @@ const timeOf = (text: string | undefined): number | undefined => Date.parse(text
 
 /** @param observed the members as they answer now. Default: as the leading server last published them. */
 export async function clusterStatus(
-  api: ApiClient,
+  { api, access }: Pick<AdminClients, 'api' | 'access'>,
   { clock, signal }: Pick<MachineContext, 'clock' | 'signal'>,
   observed?: readonly MemberReport[],
 ): Promise<ClusterStatus> {
-  const [{ items }, report, schedule, ofVolumes] = await Promise.all([
+  const [{ items }, report, schedule, ofVolumes, asked] = await Promise.all([
     api.resource(nodes).list({ signal }),
     unlessNotFound(api.resource(configMaps).get(statusReport, { signal })),
     readSchedule(api, signal).catch(messageOf),
     volumeProblems({ api, clock, signal }),
+    readElections(access, AbortSignal.any([signal, timeoutSignal(electionsTimeoutMs)])).catch(messageOf),
   ]);
   const members = observed ?? (JSON.parse(report?.data?.['members'] ?? '[]') as readonly MemberReport[]);
+  const elections = typeof asked === 'string' ? [] : asked;
   const all = items.map(nodeStatus);
   const backups = JSON.parse(report?.data?.['backups'] ?? 'null') as BackupReport | null;
   const times = {
@@ -68,12 +74,20 @@ export async function clusterStatus(
   };
   const problems = [
     ...memberProblems(members),
+    ...(typeof asked === 'string' ? [asked] : elections.flatMap((election) => electionProblem(election) ?? [])),
     ...nodeProblems(all, times),
     ...ofVolumes,
     ...(typeof schedule === 'string' ? [schedule] : []),
     ...(backups ? backupProblems(backups, times.nowMs) : []),
   ];
-  return { problems, members, nodes: all, lastBackupMs: timeOf(report?.data?.['lastBackup']), processes: [] };
+  return {
+    problems,
+    members,
+    elections,
+    nodes: all,
+    lastBackupMs: timeOf(report?.data?.['lastBackup']),
+    processes: [],
+  };
 }
 
 /** Also works while no API server answers. A server asks the members itself. */
@@ -110,11 +124,18 @@ async function askCluster(
   observed: readonly MemberReport[] | undefined,
 ): Promise<ClusterStatus> {
   const members = observed ?? [];
-  const withoutApi = { problems: memberProblems(members), members, nodes: [], lastBackupMs: undefined, processes: [] };
+  const withoutApi = {
+    problems: memberProblems(members),
+    members,
+    elections: [],
+    nodes: [],
+    lastBackupMs: undefined,
+    processes: [],
+  };
   // No API server is ready then, and waiting for one takes half a minute.
   if (quorumProblem(members) !== undefined) return withoutApi;
   try {
-    return await withClients(context, record, ({ api }) => clusterStatus(api, context, observed));
+    return await withClients(context, record, ({ api }, access) => clusterStatus({ api, access }, context, observed));
   } catch (error) {
     return { ...withoutApi, problems: [...withoutApi.problems, messageOf(error)] };
   }

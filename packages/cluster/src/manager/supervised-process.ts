@@ -39,7 +39,19 @@ export type ProcessEvent =
   | { readonly type: 'ready'; readonly name: string; readonly restarts: number }
   | { readonly type: 'ended'; readonly name: string; readonly how: string; readonly againInMs: number | undefined };
 
+/** Lets a test end and start a process on purpose. */
+export interface ProcessControl {
+  /** Sends SIGKILL, and resolves when the process is gone. It stays down until `restart`. */
+  kill(): Promise<void>;
+  /**
+   * Starts a process that is down, and resolves when it is ready.
+   * @throws OperatingError `COMPONENT_RUNNING`; `COMPONENT_FAILED` if it exits first
+   */
+  restart(): Promise<void>;
+}
+
 export interface SupervisedProcess {
+  readonly control: ProcessControl;
   readonly spec: ProcessSpec;
   readonly state: ProcessState;
   /** Undefined while the process is not running. */
@@ -77,6 +89,8 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
   let wasReady = false;
   let reason: string | undefined;
   let again: Timer | undefined;
+  let staysDown = false;
+  let restarting: { resolve(): void; reject(error: Error): void } | undefined;
   let settle: { resolve(): void; reject(error: Error): void };
   const ready = new Promise<void>((resolve, reject) => {
     settle = { resolve, reject };
@@ -99,6 +113,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
       wasReady = true;
       onEvent({ type: 'ready', name: spec.name, restarts });
       settle.resolve();
+      restarting?.resolve();
     });
     // A child that could not be spawned has no exit event.
     running.on('error', (error) => ended(`could not be run: ${error.message}`, { bySignal: false, startedMs }));
@@ -110,6 +125,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
 
   const ended = (how: string, { bySignal, startedMs }: { bySignal: boolean; startedMs: number }): void => {
     child = undefined;
+    restarting?.reject(new OperatingError('COMPONENT_FAILED', `${spec.name} ${how}`));
     if (state === 'stopped' || state === 'failed') return;
     if (!wasReady && !bySignal && options.retriesStart !== true) {
       state = 'failed';
@@ -117,7 +133,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
       settle.reject(new OperatingError('COMPONENT_FAILED', `${spec.name}: ${sentence}`));
       return;
     }
-    if (options.restart === false) {
+    if (options.restart === false || staysDown) {
       state = 'ended';
       onEvent({ type: 'ended', name: spec.name, how, againInMs: undefined });
       return;
@@ -130,9 +146,32 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     again = clock.after(againInMs, run);
   };
 
+  const control: ProcessControl = {
+    async kill() {
+      staysDown = true;
+      again?.cancel();
+      if (state === 'waiting') state = 'ended';
+      const running = child;
+      if (!running) return;
+      const gone = new Promise((resolve) => running.once('exit', resolve));
+      running.kill('SIGKILL');
+      await gone;
+    },
+    async restart() {
+      if (state !== 'ended') throw new OperatingError('COMPONENT_RUNNING', `${spec.name} is not down: kill it first`);
+      staysDown = false;
+      restarts++;
+      await new Promise<void>((resolve, reject) => {
+        restarting = { resolve, reject };
+        run();
+      });
+    },
+  };
+
   run();
   return {
     spec,
+    control,
     get state() {
       return state;
     },

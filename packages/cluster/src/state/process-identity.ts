@@ -1,17 +1,16 @@
 /**
  * Identifies a process by its start time, so that it is not confused with a later process with the same pid. Also finds
- * the owner of a process.
+ * the owner, the parent and the state of a process.
  */
 import { readFileSync, statSync } from 'node:fs';
+import { codeOf } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 
 /** A string that identifies a process uniquely, even across reboots; undefined if there is no such process. */
 export function processIdentity(pid: number): string | undefined {
   try {
     if (process.platform !== 'linux') return startedAt(pid);
-    // The command's name, in parentheses, may hold anything; the start time is the 20th field after it.
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+    const fields = statFields(pid);
     const state = fields[0];
     if (state === 'Z' || state === 'X') return undefined;
     // The start time counts from the boot, so a program that starts with the machine may get the same one again.
@@ -26,6 +25,57 @@ export function processIdentity(pid: number): string | undefined {
 /** The id of the user as whom a process runs. @throws when there is no such process. */
 export function processOwner(pid: number): number {
   return process.platform === 'linux' ? statSync(`/proc/${pid}`).uid : Number(askPs(pid, 'uid='));
+}
+
+export interface KnownProcess {
+  readonly pid: number;
+  /** See `processIdentity`. */
+  readonly identity: string;
+}
+
+/** Returns the process with this pid, if it is a child of `parent`. */
+export function childProcess({
+  pid,
+  parent,
+}: {
+  readonly pid: number;
+  readonly parent: number;
+}): KnownProcess | undefined {
+  const identity = processIdentity(pid);
+  return identity !== undefined && stateAndParent(pid)?.parent === parent ? { pid, identity } : undefined;
+}
+
+/** True if a signal has stopped the process. */
+export function isPaused(pid: number): boolean {
+  return stateAndParent(pid)?.state.startsWith('T') === true;
+}
+
+/** Sends the signal, unless the process has ended or its pid belongs to another one now. @returns whether it was sent */
+export function signalProcess({ pid, identity }: KnownProcess, signal: NodeJS.Signals): boolean {
+  try {
+    return processIdentity(pid) === identity && process.kill(pid, signal);
+  } catch (error) {
+    if (codeOf(error) === 'ESRCH') return false;
+    throw error;
+  }
+}
+
+function stateAndParent(pid: number): { readonly state: string; readonly parent: number } | undefined {
+  try {
+    const [state = '', parent] =
+      process.platform === 'linux' ? statFields(pid) : [askPs(pid, 'state='), askPs(pid, 'ppid=')];
+    return { state, parent: Number(parent) };
+  } catch (error) {
+    // Both methods fail only when there is no such process.
+    if (error instanceof Error) return undefined;
+    throw error;
+  }
+}
+
+/** The fields of `/proc/PID/stat` behind the command's name, which may hold anything. The start time is the 20th. */
+function statFields(pid: number): readonly string[] {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
 function askPs(pid: number, column: string): string {

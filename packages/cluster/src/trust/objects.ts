@@ -81,6 +81,7 @@ const rights: readonly WantedObject[] = [
   ...readers('kubeadm:kubelet-config', kubeletConfig, [workerTokens, allNodes]),
   ...readers('flotilla:config', flotillaConfig, [workerTokens, allNodes]),
   ...readers('flotilla:status', statusReport, [allNodes]),
+  ...grant('flotilla:read-elections', allNodes, [{ verbs: ['get'], nonResourceURLs: ['/flotilla/elections'] }]),
   ...readers('flotilla:snapshots', snapshotSchedule, [allNodes]),
   ...readers('flotilla:addons', addonSettings, [allNodes], ['get', 'list', 'watch']),
   ...grant('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),

@@ -1,10 +1,11 @@
-/** The first page: the cluster in four figures, what is wrong, usage, the nodes and the store. */
+/** The first page: the cluster in four figures, what is wrong, usage, the store, the elections and the nodes. */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { endpointsOf } from '../objects/endpoints.ts';
 import { healthOf } from '../objects/health.ts';
 import { controllerOf, topLevel } from '../objects/holdings.ts';
 import { linkTo } from '../objects/route.ts';
+import { Elections, lacksLeader, useElections } from '../parts/elections.tsx';
 import { List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';
 import { Members } from '../parts/members.tsx';
 import { Nodes } from '../parts/nodes.tsx';
@@ -24,6 +25,7 @@ export function OverviewPage({ namespace }: Scope): VNode {
   const serving =
     slices &&
     services?.map((one) => one.spec.type === 'ExternalName' || endpointsOf(one, slices).some(({ isReady }) => isReady));
+  const leaderless = (useElections().value?.elections ?? []).filter(lacksLeader).map(({ name }) => name);
   const isRead = readings.every(({ value }) => value);
   // A Deployment repeats the trouble of its ReplicaSets.
   const own = workloads.filter((workload) => workload.kind !== 'ReplicaSet' || !controllerOf(workload));
@@ -48,10 +50,15 @@ export function OverviewPage({ namespace }: Scope): VNode {
         columns={[nameColumn, stateColumn, ageColumn]}
         readings={[...readings, claims]}
         rowsPerPage={5}
-        empty="Nothing is pending, failing or blocked."
+        empty={
+          leaderless.length > 0
+            ? `No working leader: ${leaderless.join(', ')}.`
+            : 'Nothing is pending, failing or blocked.'
+        }
       />
       <Usage pods={pods} namespace={namespace} />
       <Members />
+      <Elections />
       <Nodes />
     </>
   );

@@ -1,0 +1,81 @@
+/** Decides which leaders of a cluster may be attacked, and whether the cluster is healthy enough for it. */
+import { electionProblem } from '@flotilla/api';
+import { OperatingError } from '@flotilla/base';
+import type { RunningCluster } from '@flotilla/cluster';
+import { type ClusterView, type LeaderRole, componentKinds, leaderRoles } from '@flotilla/cluster/observe';
+import { ownCommand } from '../terminal/hints.ts';
+
+export type Fault = 'kill' | 'pause';
+
+type ClusterShape = Pick<RunningCluster, 'cluster' | 'pid' | 'processes' | 'config'>;
+
+/** A store of two members has no quorum without one of them. */
+const minReplicas: Readonly<Record<LeaderRole, number>> = { store: 3, scheduler: 2, controllers: 2 };
+
+export const howToStartReplicas =
+  `\`${ownCommand} up --detach --config local\` starts a cluster that has replicas of everything, ` +
+  `and \`${ownCommand} chaos --cluster local\` tests it`;
+
+export interface Targets {
+  readonly targets: readonly LeaderRole[];
+  /** The components that were not named, and have too few replicas. */
+  readonly skipped: readonly LeaderRole[];
+}
+
+/**
+ * @param named the components that the user named. If there are none, all that have replicas are chosen.
+ * @throws OperatingError `CLUSTER_UNSUITABLE`
+ */
+export function chooseTargets(running: ClusterShape, named: readonly LeaderRole[], fault: Fault): Targets {
+  const refusal = (reason: string): OperatingError =>
+    new OperatingError('CLUSTER_UNSUITABLE', `cluster ${running.cluster} ${reason}. ${howToStartReplicas}`);
+  const replicas = (role: LeaderRole) =>
+    running.processes.filter(({ component }) => component === componentKinds[role]);
+  const hasStandby = (role: LeaderRole): boolean => replicas(role).length >= minReplicas[role];
+  const targets = named.length > 0 ? named : leaderRoles.filter(hasStandby);
+  const single = targets.find((role) => !hasStandby(role));
+  if (targets.length === 0) throw refusal('has no replicas, so nothing could take over from a leader');
+  if (single)
+    throw refusal(`needs ${minReplicas[single]} replicas of the ${single}, and has ${replicas(single).length}`);
+  if (targets.flatMap(replicas).some(({ pid }) => pid === running.pid))
+    throw refusal('runs all its components in one process, so none of them can fail alone');
+  const absent = leaderRoles.find((role) => replicas(role).length === 0);
+  if (absent) throw refusal(`runs without the ${absent}`);
+  if (fault === 'kill' && running.config && 'restart' in running.config && running.config.restart === 'never')
+    throw refusal('has `restart: never`, so a killed process would stay dead; --pause would work');
+  return { targets, skipped: named.length > 0 ? [] : leaderRoles.filter((role) => !hasStandby(role)) };
+}
+
+export interface Health {
+  readonly running: Pick<RunningCluster, 'ready' | 'processes'>;
+  readonly view: ClusterView;
+  /** The names of the processes that a signal has stopped. */
+  readonly paused: readonly string[];
+}
+
+/** Lists what keeps a cluster from being whole. Users' pods and users' elections do not count. */
+export function findDegradations({ running, view, paused }: Health): readonly string[] {
+  const { ready, processes } = running;
+  return [
+    ...(ready ? [] : ['it is still starting']),
+    ...processes.filter(({ state }) => state !== 'ready').map(({ name, state }) => `${name} is not ready (${state})`),
+    ...paused.map((name) => `${name} is paused`),
+    ...view.members.flatMap(({ endpoint, status }) => {
+      if (status === 'down') return `member ${endpoint} does not answer`;
+      return status === 'no leader' ? `member ${endpoint} has no leader` : [];
+    }),
+    ...(view.apiAnswers ? electionDegradations(running, view) : ['no API server answers']),
+    ...view.nodes.filter((node) => !node.ready).map(({ name }) => `node ${name} is not ready`),
+  ];
+}
+
+function electionDegradations({ processes }: Health['running'], { elections }: ClusterView): readonly string[] {
+  return (['scheduler', 'controllers'] as const).flatMap((role) => {
+    const names = processes.filter(({ component }) => component === componentKinds[role]).map(({ name }) => name);
+    const election = elections.find(({ holder }) => names.includes(holder));
+    if (!election) return `no replica of the ${role} leads`;
+    const { name, candidates = names.length } = election;
+    const lacksStandby = candidates < names.length;
+    return electionProblem(election) ?? (lacksStandby ? `${name} has ${candidates} of ${names.length} candidates` : []);
+  });
+}

@@ -1,0 +1,67 @@
+/** The result of `flotilla chaos`: its JSON form, and its lines of text. */
+import type { LeaderRole } from '@flotilla/cluster/observe';
+import type { Fault } from './preconditions.ts';
+import type { TimelineEvent } from './rounds.ts';
+import type { Verification, Violations } from './verify.ts';
+
+/** `atMs` counts from the first fault. */
+export type TimedEvent = TimelineEvent & { readonly atMs: number };
+
+export interface ChaosReport {
+  readonly cluster: string;
+  readonly fault: Fault;
+  /** True if every round has finished, the verification has passed, and the namespace is deleted. */
+  readonly ok: boolean;
+  readonly interrupted: boolean;
+  /** The components that were left out because they have too few replicas. */
+  readonly skipped: readonly LeaderRole[];
+  readonly timeline: readonly TimedEvent[];
+  /** Absent if the store could not be read at the end. */
+  readonly verification: Verification | undefined;
+  /** Failures other than those of the verification, such as a cluster that did not recover. */
+  readonly errors: readonly string[];
+}
+
+export function eventLine(event: TimedEvent): string {
+  return `${(event.atMs / 1000).toFixed(2).padStart(6)} s  ${event.target}: ${eventText(event)}`;
+}
+
+function eventText(event: TimelineEvent): string {
+  switch (event.type) {
+    case 'killed':
+    case 'paused':
+      return `${event.type} the leader, ${event.process} (pid ${event.pid})`;
+    case 'took-over':
+      return `${event.process} took over after ${event.afterMs} ms`;
+    case 'resumed':
+      return `resumed ${event.process}`;
+    case 'recovered': {
+      const { writes, scheduling, controllers } = event.pausesMs;
+      const pauses = `writes ${writes} ms, scheduling ${scheduling} ms, controllers ${controllers} ms`;
+      return `${event.process} is back\n${' '.repeat(10)}longest pauses: ${pauses}`;
+    }
+  }
+}
+
+const violationTitles: readonly (readonly [keyof Violations, string])[] = [
+  ['lostWrites', 'Acknowledged writes that are not in the store'],
+  ['missingEvents', 'Watch events that never arrived'],
+  ['duplicateEvents', 'Watch events that arrived twice'],
+  ['reorderedEvents', 'Watch events that arrived out of order'],
+  ['phantomEvents', 'Watch events of writes that are not in the store'],
+];
+const maxNamesShown = 10;
+
+export function verificationLines(verification: Verification): readonly string[] {
+  if (verification.ok) {
+    return [
+      `All ${verification.acknowledgedWrites} acknowledged writes are in the store.`,
+      `All ${verification.watchEvents} watch events arrived, once and in order.`,
+    ];
+  }
+  return violationTitles.flatMap(([field, title]) => {
+    const names = verification[field];
+    const more = names.length > maxNamesShown ? ', …' : '';
+    return names.length === 0 ? [] : `${title}: ${names.length} (${names.slice(0, maxNamesShown).join(', ')}${more})`;
+  });
+}

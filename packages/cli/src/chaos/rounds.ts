@@ -1,0 +1,151 @@
+/** One round of `flotilla chaos`: a fault hits a leader, another takes over, and the cluster becomes whole again. */
+import { type Clock, OperatingError, messageOf, sleep } from '@flotilla/base';
+import {
+  type AdminClients,
+  type KnownProcess,
+  type RunningCluster,
+  childProcess,
+  isPaused,
+  signalProcess,
+} from '@flotilla/cluster';
+import { nodes } from '@flotilla/api';
+import {
+  type ElectionReader,
+  type Leader,
+  type LeaderRole,
+  findLeader,
+  nodeView,
+  observeCluster,
+} from '@flotilla/cluster/observe';
+import type { Guard } from './guard.ts';
+import { type Fault, findDegradations } from './preconditions.ts';
+import type { Pauses, Workload } from './workload.ts';
+
+/** The cluster under test. */
+export interface Subject {
+  /** Reads `running.json` again. @throws OperatingError `NOT_UP` if the cluster has stopped */
+  readonly running: () => RunningCluster;
+  readonly admin: AdminClients;
+  readonly elections: ElectionReader;
+  readonly clock: Clock;
+}
+
+export type TimelineEvent = { readonly target: LeaderRole; readonly process: string } & (
+  | { readonly type: 'killed' | 'paused'; readonly pid: number }
+  | { readonly type: 'took-over'; readonly afterMs: number }
+  | { readonly type: 'resumed' }
+  | { readonly type: 'recovered'; readonly pausesMs: Pauses }
+);
+
+export interface RoundOptions extends Subject {
+  readonly target: LeaderRole;
+  readonly fault: Fault;
+  readonly workload: Workload;
+  readonly guard: Guard;
+  readonly onEvent: (event: TimelineEvent) => void;
+  readonly signal: AbortSignal;
+}
+
+/** The time limit of each wait, in addition to the TTL of the elections. */
+const baseLimitMs = 180_000;
+
+function limitMs({ running }: Subject): number {
+  const { config = {} } = running();
+  return baseLimitMs + 1000 * ('electionTtlSeconds' in config ? Number(config.electionTtlSeconds) : 0);
+}
+
+/** @throws OperatingError `NO_RECOVERY`, `NOT_OUR_PROCESS`, `NOT_UP`; the signal's reason. A paused process is resumed in any case. */
+export async function runRound(options: RoundOptions): Promise<void> {
+  const { target, fault, workload, guard, onEvent, clock, signal } = options;
+  const leader = await untilLeader(options, undefined);
+  const victim = findProcess(options, leader.name);
+  const about = { target, process: leader.name };
+  if (fault === 'pause') await guard.update({ paused: { ...victim, limitMs: 2 * limitMs(options) } });
+  try {
+    signal.throwIfAborted();
+    workload.takePauses();
+    const faultMs = clock.monotonicMs();
+    if (!signalProcess(victim, fault === 'kill' ? 'SIGKILL' : 'SIGSTOP'))
+      throw new OperatingError('NOT_OUR_PROCESS', `${leader.name} has ended by itself`);
+    onEvent({ ...about, type: fault === 'kill' ? 'killed' : 'paused', pid: victim.pid });
+    const successor = await untilLeader(options, leader);
+    onEvent({ target, process: successor.name, type: 'took-over', afterMs: Math.round(clock.monotonicMs() - faultMs) });
+    await untilWorking(options);
+  } finally {
+    if (fault === 'pause') {
+      if (signalProcess(victim, 'SIGCONT')) onEvent({ ...about, type: 'resumed' });
+      await guard.update({ paused: undefined });
+    }
+  }
+  await untilWhole(options);
+  await untilWorking(options);
+  onEvent({ ...about, type: 'recovered', pausesMs: workload.takePauses() });
+}
+
+/** `running.json` may be out of date, so its pid counts only if that process is a child of the cluster's supervisor. */
+function findProcess({ running }: Subject, name: string): KnownProcess {
+  const { pid: supervisor, processes } = running();
+  const pid = processes.find((one) => one.name === name)?.pid;
+  const found = pid === undefined ? undefined : childProcess({ pid, parent: supervisor });
+  if (found) return found;
+  throw new OperatingError(
+    'NOT_OUR_PROCESS',
+    `the leader ${name} is not a process of this cluster, so it is left alone`,
+  );
+}
+
+async function untilLeader(options: RoundOptions, deposed: Leader | undefined): Promise<Leader> {
+  const { target, admin, elections, running, signal } = options;
+  let leader: Leader | undefined;
+  await waitFor({ ...options, pollMs: target === 'store' ? 20 : 100 }, async () => {
+    const { processes } = running();
+    leader = await findLeader(target, { admin, elections, processes, unresponsive: deposed?.name, signal });
+    if (leader && leader.term !== deposed?.term) return [];
+    return [deposed ? `nobody took over from ${deposed.name}` : `the ${target} has no leader`];
+  });
+  if (!leader) throw new Error('the wait has ended without a leader');
+  return leader;
+}
+
+/** Waits until each probe has completed an operation that began after this call. */
+export function untilWorking(options: Subject & Pick<RoundOptions, 'workload' | 'signal'>): Promise<void> {
+  const sinceMs = options.clock.monotonicMs();
+  return waitFor({ ...options, pollMs: 20 }, () => Promise.resolve(options.workload.stalledSince(sinceMs)));
+}
+
+export function untilWhole(options: Subject & Pick<RoundOptions, 'signal'>): Promise<void> {
+  return waitFor({ ...options, pollMs: 250 }, () => checkHealth(options, options.signal));
+}
+
+/** Returns what keeps the cluster from being whole. */
+export async function checkHealth(subject: Subject, signal: AbortSignal): Promise<readonly string[]> {
+  const { admin, elections } = subject;
+  const objects = async (limited: AbortSignal) => ({
+    nodes: (await admin.api.resource(nodes).list({ signal: limited })).items.map(nodeView),
+    pods: [],
+  });
+  const view = await observeCluster(admin, signal, { objects, elections: elections.read });
+  const running = subject.running();
+  const paused = running.processes.filter(({ pid }) => pid !== undefined && isPaused(pid)).map(({ name }) => name);
+  const lacksNodes = view.apiAnswers && view.nodes.length === 0;
+  return [...findDegradations({ running, view, paused }), ...(lacksNodes ? ['it has no node for a pod'] : [])];
+}
+
+/** Polls until `check` returns no obstacle. A failure of `check` is an obstacle too, as long as the cluster is up. */
+async function waitFor(
+  options: Subject & { readonly pollMs: number; readonly signal: AbortSignal },
+  check: () => Promise<readonly string[]>,
+): Promise<void> {
+  const { clock, running, pollMs, signal } = options;
+  const waitMs = limitMs(options);
+  const deadlineMs = clock.monotonicMs() + waitMs;
+  for (;;) {
+    const obstacles = await check().catch((error: unknown) => [messageOf(error)]);
+    signal.throwIfAborted();
+    if (obstacles.length === 0) return;
+    running();
+    if (clock.monotonicMs() > deadlineMs)
+      throw new OperatingError('NO_RECOVERY', `after ${waitMs / 1000} s, ${obstacles.join('; ')}`);
+    await sleep(clock, pollMs, signal);
+  }
+}

@@ -1,0 +1,70 @@
+/** Compares the writes that were acknowledged with what the store holds, and with what a watch delivered. */
+
+/** The creation of one object, at a revision of the store. No two writes have the same name. */
+export interface Write {
+  readonly name: string;
+  readonly revision: number;
+}
+
+export interface WriteHistory {
+  readonly acknowledged: readonly Write[];
+  /** What the store holds at the end. It may include writes whose answers were lost. */
+  readonly stored: readonly Write[];
+  /** The watch's events, in the order of their arrival. */
+  readonly events: readonly Write[];
+}
+
+/** Each list has the names of the writes that broke one guarantee. */
+export interface Violations {
+  /** Acknowledged, but not in the store at the acknowledged revision. */
+  readonly lostWrites: readonly string[];
+  /** Acknowledged or stored, but never delivered. */
+  readonly missingEvents: readonly string[];
+  readonly duplicateEvents: readonly string[];
+  /** Delivered after an event with the same or a later revision. */
+  readonly reorderedEvents: readonly string[];
+  /** Delivered, but neither acknowledged nor stored at that revision. */
+  readonly phantomEvents: readonly string[];
+}
+
+export interface Verification extends Violations {
+  /** True if no guarantee was broken. */
+  readonly ok: boolean;
+  readonly acknowledgedWrites: number;
+  readonly watchEvents: number;
+}
+
+export function verifyHistory({ acknowledged, stored, events }: WriteHistory): Verification {
+  const happened = [...acknowledged, ...stored];
+  const violations: Violations = {
+    lostWrites: namesAbsentFrom(stored, acknowledged),
+    missingEvents: namesAbsentFrom(events, happened),
+    ...orderViolations(events),
+    phantomEvents: namesAbsentFrom(happened, events),
+  };
+  const ok = Object.values(violations).every((names: readonly string[]) => names.length === 0);
+  return { ok, acknowledgedWrites: acknowledged.length, watchEvents: events.length, ...violations };
+}
+
+function writeKey({ name, revision }: Write): string {
+  return `${name}@${revision}`;
+}
+
+function namesAbsentFrom(present: readonly Write[], expected: readonly Write[]): readonly string[] {
+  const keys = new Set(present.map(writeKey));
+  return [...new Set(expected.filter((write) => !keys.has(writeKey(write))).map(({ name }) => name))];
+}
+
+function orderViolations(events: readonly Write[]): Pick<Violations, 'duplicateEvents' | 'reorderedEvents'> {
+  const seen = new Set<string>();
+  const duplicateEvents: string[] = [];
+  const reorderedEvents: string[] = [];
+  let highest = 0;
+  for (const event of events) {
+    if (seen.has(writeKey(event))) duplicateEvents.push(event.name);
+    else if (event.revision <= highest) reorderedEvents.push(event.name);
+    seen.add(writeKey(event));
+    highest = Math.max(highest, event.revision);
+  }
+  return { duplicateEvents, reorderedEvents };
+}

@@ -1,0 +1,225 @@
+/**
+ * The load of `flotilla chaos`. Three probes each repeat one operation and time it: a write, the scheduling of a pod, and
+ * a reconciliation. A watch follows the writes. No container is ever started.
+ */
+import { type KubeObject, configMaps, pods, replicaSets } from '@flotilla/api';
+import { type ApiClient, revisionOf } from '@flotilla/api-client';
+import { type Clock, createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import type { AdminClients } from '@flotilla/cluster';
+import { chaosNamespace as namespace } from './namespace.ts';
+import type { Write, WriteHistory } from './verify.ts';
+
+const probeNames = ['writes', 'scheduling', 'controllers'] as const;
+type ProbeName = (typeof probeNames)[number];
+
+/** For each probe, the longest time that one operation took, with its retries. Milliseconds. */
+export type Pauses = Readonly<Record<ProbeName, number>>;
+
+export interface Workload {
+  /** Lists the probes that have not completed an operation which began after this monotonic time, with their last errors. */
+  stalledSince(atMs: number): readonly string[];
+  /** Returns the pauses since the last call. */
+  takePauses(): Pauses;
+  /** Stops the probes, reads the store, and lets the watch catch up with it. */
+  finish(signal: AbortSignal): Promise<WriteHistory>;
+  close(): Promise<void>;
+}
+
+interface Probe {
+  /** When the last successful operation began. */
+  succeededMs: number;
+  longestMs: number;
+  lastError: string | undefined;
+}
+
+/** The time between two operations of a probe. */
+const intervalsMs: Pauses = { writes: 50, scheduling: 200, controllers: 200 };
+const pollMs = 25;
+/** Events that have not arrived this long after the last write count as missing. */
+const watchCatchUpMs = 30_000;
+const writePrefix = 'write-';
+
+export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Workload {
+  const [probing, watching] = [createTaskGroup(), createTaskGroup()];
+  const acknowledged: Write[] = [];
+  const events: Write[] = [];
+  const newProbe = (): Probe => ({ succeededMs: -Infinity, longestMs: 0, lastError: undefined });
+  const probes = { writes: newProbe(), scheduling: newProbe(), controllers: newProbe() };
+  const operations: Readonly<Record<ProbeName, Operation>> = {
+    // A write is never cancelled: it could be stored without being acknowledged.
+    async writes(number) {
+      const object = {
+        apiVersion: 'v1',
+        kind: 'ConfigMap',
+        metadata: { namespace, name: writePrefix + number },
+      } as const;
+      acknowledged.push(toWrite(await api.resource(configMaps).create(object)));
+    },
+    scheduling: (number, signal) => schedulePod(api, `pod-${number}`, { clock, signal }),
+    controllers: (number, signal) => reconcileReplicaSet(api, `set-${number}`, { clock, signal }),
+  };
+  watching.run('watch', async (signal) => {
+    // The probes start after this list, so the watch must deliver each of their writes.
+    const { resourceVersion } = await api.resource(configMaps).list({ namespace, signal });
+    for (const name of probeNames) {
+      probing.run(name, (stopped) =>
+        repeat(operations[name], probes[name], { intervalMs: intervalsMs[name], clock, signal: stopped }),
+      );
+    }
+    await watchWrites(api, { resourceVersion, onEvent: (event) => events.push(event), clock, signal });
+  });
+  watching.stopped.catch((error: unknown) => (probes.writes.lastError = messageOf(error)));
+  return {
+    stalledSince: (atMs) =>
+      probeNames
+        .filter((name) => probes[name].succeededMs < atMs)
+        .map((name) => `${name} did not succeed (${probes[name].lastError ?? 'no error was returned'})`),
+    takePauses() {
+      const take = (probe: Probe): number => {
+        const { longestMs } = probe;
+        probe.longestMs = 0;
+        return Math.round(longestMs);
+      };
+      return {
+        writes: take(probes.writes),
+        scheduling: take(probes.scheduling),
+        controllers: take(probes.controllers),
+      };
+    },
+    async finish(signal) {
+      await probing.close();
+      const { stored, revision } = await readStoredWrites(etcd, signal);
+      const lastRevision = stored.reduce((last, write) => Math.max(last, write.revision), 0);
+      const deadlineMs = clock.monotonicMs() + watchCatchUpMs;
+      while (!events.some((event) => event.revision >= lastRevision) && stored.length > 0) {
+        if (signal.aborted || clock.monotonicMs() > deadlineMs) break;
+        await sleep(clock, pollMs, signal);
+      }
+      // A write that was cancelled on its way may be committed after the store was read.
+      return { acknowledged, stored, events: events.filter((event) => event.revision <= revision) };
+    },
+    async close() {
+      await watching.close();
+      await probing.close();
+    },
+  };
+}
+
+/** One attempt. It gets a new number each time, so that a retry never meets the object of an attempt whose answer was lost. */
+type Operation = (number: number, signal: AbortSignal) => Promise<void>;
+
+interface Waiting {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+async function repeat(
+  operation: Operation,
+  probe: Probe,
+  { intervalMs, clock, signal }: Waiting & { readonly intervalMs: number },
+): Promise<void> {
+  let firstAttemptMs: number | undefined;
+  for (let number = 1; !signal.aborted; number++) {
+    const attemptMs = clock.monotonicMs();
+    firstAttemptMs ??= attemptMs;
+    try {
+      await operation(number, signal);
+      probe.longestMs = Math.max(probe.longestMs, clock.monotonicMs() - firstAttemptMs);
+      probe.succeededMs = attemptMs;
+      probe.lastError = undefined;
+      firstAttemptMs = undefined;
+      await sleep(clock, intervalMs, signal);
+    } catch (error) {
+      probe.lastError = messageOf(error);
+      await sleep(clock, pollMs, signal);
+    }
+  }
+}
+
+function toWrite({ metadata }: KubeObject): Write {
+  return { name: metadata.name ?? '', revision: revisionOf(metadata.resourceVersion) };
+}
+
+/** Resumes a broken watch where it ended, and never relists: a relist would hide a missing event. */
+async function watchWrites(
+  api: ApiClient,
+  options: Waiting & { readonly resourceVersion: string; readonly onEvent: (write: Write) => void },
+): Promise<void> {
+  const { onEvent, clock, signal } = options;
+  let { resourceVersion } = options;
+  while (!signal.aborted) {
+    try {
+      for await (const { object } of api.resource(configMaps).watch({ namespace, resourceVersion, signal })) {
+        resourceVersion = object.metadata.resourceVersion ?? resourceVersion;
+        if (object.metadata.name?.startsWith(writePrefix) === true) onEvent(toWrite(object));
+      }
+    } catch (error) {
+      // If the watch can't be resumed, the verification reports its events as missing.
+      if (!(error instanceof Error)) throw error;
+    }
+    await sleep(clock, pollMs, signal);
+  }
+}
+
+/** Asks the store itself: an API server's cache could still have an object that the store has lost. */
+async function readStoredWrites(
+  etcd: AdminClients['etcd'],
+  signal: AbortSignal,
+): Promise<{ readonly stored: readonly Write[]; readonly revision: number }> {
+  const directory = `${configMaps.resource.storagePrefix}${namespace}/`;
+  // The dot is the character after the dash.
+  const range = { key: directory + writePrefix, rangeEnd: directory + writePrefix.replace('-', '.') };
+  const { kvs, header } = await etcd.kv.range({ ...range, keysOnly: true }, { signal });
+  const stored = kvs.map(({ key, modRevision }) => ({
+    name: Buffer.from(key).toString().slice(directory.length),
+    revision: modRevision,
+  }));
+  return { stored, revision: header.revision };
+}
+
+/** A kubelet never starts this pod, because its volume does not exist. It meets the restricted Pod Security Standard. */
+const podSpec = {
+  containers: [
+    {
+      name: 'never-runs',
+      image: 'flotilla.invalid/never-runs',
+      imagePullPolicy: 'Never',
+      volumeMounts: [{ name: 'missing', mountPath: '/missing' }],
+      securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
+    },
+  ],
+  volumes: [{ name: 'missing', configMap: { name: 'missing' } }],
+  securityContext: { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } },
+  tolerations: [{ operator: 'Exists' }],
+  automountServiceAccountToken: false,
+  terminationGracePeriodSeconds: 0,
+};
+
+async function schedulePod(api: ApiClient, name: string, { clock, signal }: Waiting): Promise<void> {
+  const client = api.resource(pods);
+  let pod = await client.create(
+    { apiVersion: 'v1', kind: 'Pod', metadata: { namespace, name }, spec: podSpec },
+    { signal },
+  );
+  while (!pod.spec.nodeName) {
+    await sleep(clock, pollMs, signal);
+    pod = await client.get({ namespace, name }, { signal });
+  }
+  await client.delete({ namespace, name }, { gracePeriodSeconds: 0 }, { signal });
+}
+
+/** Creates a ReplicaSet without replicas, and waits until its controller has written its status. */
+async function reconcileReplicaSet(api: ApiClient, name: string, { clock, signal }: Waiting): Promise<void> {
+  const client = api.resource(replicaSets);
+  const labels = { set: name };
+  const spec = { replicas: 0, selector: { matchLabels: labels }, template: { metadata: { labels }, spec: podSpec } };
+  let set = await client.create(
+    { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { namespace, name }, spec },
+    { signal },
+  );
+  while (!set.status?.observedGeneration) {
+    await sleep(clock, pollMs, signal);
+    set = await client.get({ namespace, name }, { signal });
+  }
+  await client.delete({ namespace, name }, {}, { signal });
+}

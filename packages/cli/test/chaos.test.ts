@@ -1,0 +1,117 @@
+/** The decisions of `flotilla chaos`. `test/e2e/failover/chaos.long.test.ts` runs the command. */
+import type { ElectionStatus } from '@flotilla/api';
+import { chooseTargets, findDegradations, verificationLines, verifyHistory } from '@flotilla/cli';
+import type { ClusterView } from '@flotilla/cluster/observe';
+import t from 'tap';
+
+const [a, b, c] = [
+  { name: 'a', revision: 10 },
+  { name: 'b', revision: 12 },
+  { name: 'c', revision: 13 },
+] as const;
+const all = [a, b, c];
+const whole = { acknowledged: all, stored: all, events: all };
+const noViolations = { lostWrites: [], missingEvents: [], duplicateEvents: [], reorderedEvents: [], phantomEvents: [] };
+
+t.test('the verification finds each kind of violation, and nothing else', async (t) => {
+  const movedB = { ...b, revision: 11 };
+  const cases = [
+    ['all is there', {}, {}],
+    ['a write was stored, but its answer was lost', { acknowledged: [a, c] }, {}],
+    ['an acknowledged write is gone', { stored: [a, c] }, { lostWrites: ['b'] }],
+    [
+      'the last write is gone with its event',
+      { stored: [a, b], events: [a, b] },
+      { lostWrites: ['c'], missingEvents: ['c'] },
+    ],
+    ['a write is stored at another revision', { stored: [a, movedB, c] }, { lostWrites: ['b'], missingEvents: ['b'] }],
+    ['an event is missing', { events: [a, c] }, { missingEvents: ['b'] }],
+    [
+      'the event of an unacknowledged write is missing',
+      { acknowledged: [a, c], events: [a, c] },
+      { missingEvents: ['b'] },
+    ],
+    ['a resumed watch repeats events', { events: [a, b, a, b, c] }, { duplicateEvents: ['a', 'b'] }],
+    ['two events are swapped', { events: [a, c, b] }, { reorderedEvents: ['b'] }],
+    ['the watch saw a write that was rolled back', { acknowledged: [a, b], stored: [a, b] }, { phantomEvents: ['c'] }],
+  ] as const;
+  for (const [title, change, violations] of cases) {
+    const { ok, acknowledgedWrites: _writes, watchEvents: _events, ...found } = verifyHistory({ ...whole, ...change });
+    t.strictSame(found, { ...noViolations, ...violations }, title);
+    t.equal(ok, Object.keys(violations).length === 0, title);
+  }
+});
+
+t.test('the report names the writes that are lost', async (t) => {
+  const lines = verificationLines(verifyHistory({ ...whole, stored: [a] }));
+  t.strictSame(lines, ['Acknowledged writes that are not in the store: 2 (b, c)']);
+});
+
+function clusterWith(counts: { brain: number; scheduler: number; controllers: number }) {
+  const processes = Object.entries(counts).flatMap(([component, length]) =>
+    Array.from({ length }, (_, i) => ({
+      name: `${component}-${i + 1}`,
+      component,
+      pid: 100,
+      state: 'ready',
+      restarts: 0,
+    })),
+  );
+  return { cluster: 'dev', pid: 1, ready: true, processes };
+}
+const replicated = clusterWith({ brain: 3, scheduler: 2, controllers: 2 });
+const threeMembers = clusterWith({ brain: 3, scheduler: 1, controllers: 1 });
+
+t.test('the targets are the named components, or all that have replicas', async (t) => {
+  t.same(chooseTargets(replicated, [], 'kill'), { targets: ['store', 'scheduler', 'controllers'], skipped: [] });
+  t.same(chooseTargets(replicated, ['scheduler'], 'kill'), { targets: ['scheduler'], skipped: [] });
+  t.same(chooseTargets(threeMembers, [], 'kill'), { targets: ['store'], skipped: ['scheduler', 'controllers'] });
+});
+
+t.test('an unsuitable cluster is refused, with the command that starts a suitable one', async (t) => {
+  const inOneProcess = { ...replicated, pid: 100 };
+  const neverRestarts = { ...replicated, config: { restart: 'never' } };
+  const cases = [
+    [clusterWith({ brain: 1, scheduler: 1, controllers: 1 }), [], 'has no replicas'],
+    [clusterWith({ brain: 2, scheduler: 2, controllers: 2 }), ['store'], 'needs 3 replicas of the store, and has 2'],
+    [threeMembers, ['scheduler'], 'needs 2 replicas of the scheduler, and has 1'],
+    [clusterWith({ brain: 3, scheduler: 0, controllers: 2 }), [], 'runs without the scheduler'],
+    [inOneProcess, [], 'in one process'],
+    [neverRestarts, [], 'would stay dead'],
+  ] as const;
+  for (const [cluster, named, reason] of cases) {
+    t.throws(() => chooseTargets(cluster, named, 'kill'), new RegExp(`${reason}.* up --detach --config local`), reason);
+  }
+  t.doesNotThrow(() => chooseTargets(neverRestarts, [], 'pause'));
+});
+
+t.test("a cluster is degraded by anything of its own that is down, but not by a user's election", async (t) => {
+  const leading = { method: 'fenced', state: 'leading', term: 1, candidates: 2, changes: [] } as const;
+  const scheduler: ElectionStatus = { ...leading, name: 'kube-scheduler', holder: 'scheduler-1' };
+  const controllers: ElectionStatus = { ...leading, name: 'kube-controller-manager', holder: 'controllers-2' };
+  const member = { endpoint: 'host:1', status: 'leader', term: 1, revision: 1 } as const;
+  const view: ClusterView = {
+    members: [member],
+    elections: [scheduler, controllers],
+    nodes: [],
+    pods: [],
+    apiAnswers: true,
+  };
+  const cases: readonly (readonly [Partial<ClusterView>, readonly string[]])[] = [
+    [{}, []],
+    [{ elections: [scheduler, controllers, { ...leading, name: 'mine', holder: 'me', state: 'overdue' }] }, []],
+    [{ members: [{ ...member, status: 'down' }] }, ['member host:1 does not answer']],
+    [{ apiAnswers: false }, ['no API server answers']],
+    [{ nodes: [{ name: 'node-1', ready: false }] }, ['node node-1 is not ready']],
+    [{ elections: [scheduler] }, ['no replica of the controllers leads']],
+    [{ elections: [{ ...scheduler, candidates: 1 }, controllers] }, ['kube-scheduler has 1 of 2 candidates']],
+    [
+      { elections: [{ ...scheduler, state: 'disconnected' }, controllers] },
+      ['kube-scheduler has no working leader: scheduler-1 has disconnected'],
+    ],
+  ];
+  for (const [change, expected] of cases) {
+    t.strictSame(findDegradations({ running: replicated, view: { ...view, ...change }, paused: [] }), expected);
+  }
+  t.strictSame(findDegradations({ running: replicated, view, paused: ['brain-2'] }), ['brain-2 is paused']);
+});

@@ -1,0 +1,187 @@
+/** `flotilla chaos`, and what `status` and the live view say about elections. All scenarios share one cluster. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { configMaps, leases, microTimestamp, namespaces } from '@flotilla/api';
+import { createApiClient, createLeaderElector, loadKubeconfig } from '@flotilla/api-client';
+import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import t from 'tap';
+import { flotillaCommand, startCluster } from '../support/cluster.ts';
+import { unprivilegedUser } from '../support/unprivileged.ts';
+import { until } from '../support/until.ts';
+
+const cluster = await startCluster(t, {
+  kubelets: 1,
+  runtime: 'process',
+  monitorGraceSeconds: 300,
+  electionTtlSeconds: 4,
+});
+const access = await loadKubeconfig(cluster.kubeconfig);
+const api = createApiClient({ ...access, transport: 'rest' });
+const etcd = createEtcdClient(cluster.store);
+t.teardown(() => {
+  api.close();
+  etcd.close();
+});
+
+const isPaused = (pid: number): boolean => /\) T /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
+const hasNamespace = async (): Promise<boolean> =>
+  (await api.resource(namespaces).list()).items.some(({ metadata }) => metadata.name === 'flotilla-chaos');
+const untilStatusShows = (pattern: RegExp): Promise<void> =>
+  until(`status shows ${pattern}`, async () => pattern.test((await cluster.flotilla('status')).stdout));
+
+/** Starts the command with a `$KUBECONFIG` that leads nowhere. */
+function spawnChaos(args: readonly string[]) {
+  const env = { ...process.env, HOME: cluster.directory, KUBECONFIG: '/nonexistent' };
+  const options = { ...unprivilegedUser(flotillaCommand), cwd: cluster.directory, env };
+  const child = spawn(process.execPath, [flotillaCommand, 'chaos', ...args], options);
+  const output = { stdout: '', stderr: '' };
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (output.stdout += text));
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (output.stderr += text));
+  const ended = once(child, 'close').then(([code]) => ({ ...output, code: code as number | null }));
+  return { child, output, ended };
+}
+
+/** Resolves when the command has begun. It is repeated while the cluster is recovering from an earlier scenario. */
+async function startChaos(...args: string[]): Promise<ReturnType<typeof spawnChaos>> {
+  let run = spawnChaos(args);
+  await until('the command accepts the cluster', () => {
+    if (run.child.exitCode !== null && run.output.stderr.includes('already degraded')) run = spawnChaos(args);
+    return run.output.stdout !== '' || (run.child.exitCode !== null && run.output.stderr !== '');
+  });
+  return run;
+}
+
+async function untilPaused({ output }: ReturnType<typeof spawnChaos>): Promise<number> {
+  const pid = (): string | undefined => /paused the leader, \S+ \(pid (\d+)\)/.exec(output.stdout)?.[1];
+  await until('a leader is paused', () => pid() !== undefined || output.stderr !== '');
+  return Number(pid());
+}
+
+await t.test('without flags, each leader is killed once, nothing is lost, and nothing is left', async (t) => {
+  const objectKeys = async (): Promise<readonly string[]> => {
+    const { kvs } = await etcd.kv.range({ ...prefixRange('/registry/'), keysOnly: true });
+    return kvs.map(({ key }) => Buffer.from(key).toString());
+  };
+  const before = new Set(await objectKeys());
+  const { code, stdout, stderr } = await (await startChaos()).ended;
+  t.equal(code, 0, stderr);
+  t.comment(stdout);
+  for (const target of ['store', 'scheduler', 'controllers']) {
+    const lines = [
+      `${target}: killed the leader, (\\S+) `,
+      `${target}: \\S+ took over after \\d+ ms`,
+      `${target}: \\1 is back`,
+      'longest pauses: writes \\d+ ms, scheduling \\d+ ms',
+    ];
+    t.match(stdout, new RegExp(lines.join('.*\\n.*')));
+  }
+  t.match(stdout, /All [1-9]\d* acknowledged writes are in the store\.\nAll [1-9]\d* watch events arrived/);
+  t.equal(cluster.running().processes.filter(({ restarts }) => restarts > 0).length, 3);
+  t.strictSame(
+    (await objectKeys()).filter((key) => !before.has(key) && /chaos|write-|pod-|set-/.test(key)),
+    [],
+  );
+});
+
+await t.test('the live view has told of the dead leader, and status lists the changes', async (t) => {
+  t.match(cluster.printed(), /kube-scheduler is led by nobody \(scheduler-\d is disconnected\)/);
+  const { stdout } = await cluster.flotilla('status');
+  t.match(stdout, /\nkube-scheduler +(scheduler-\d) +[\d:]+ \1, [\d:]+ scheduler-\d/);
+  t.match(stdout, /\nstore \(Raft\) +(brain-\d) +[\d:]+ \1, .*brain-\d/);
+  const remote = await cluster.flotilla('status', '--kubeconfig', cluster.kubeconfig);
+  t.match(remote.stdout, /\nkube-controller-manager +(controllers-\d) +[\d:]+ \1, /, 'as on a cluster of machines');
+});
+
+await t.test("status shows users' elections, and notices a leader's death long before its lease expires", async (t) => {
+  const spec = { holderIdentity: 'go-1', leaseDurationSeconds: 600, renewTime: microTimestamp(Date.now()) };
+  await api.resource(leases).create({
+    apiVersion: 'coordination.k8s.io/v1',
+    kind: 'Lease',
+    metadata: { namespace: 'default', name: 'operator' },
+    spec,
+  });
+  const client = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin' });
+  const stop = new AbortController();
+  const onStartedLeading = async ({ signal }: { readonly signal: AbortSignal }) => void (await once(signal, 'abort'));
+  const running = createLeaderElector({ client, name: 'mine', identity: 'me', ttlSeconds: 600, onStartedLeading }).run(
+    stop.signal,
+  );
+  await t.resolves(untilStatusShows(/\ndefault\/operator +go-1 [^]*\nmine +me +[\d:]+ me/));
+  client.close();
+  await t.resolves(untilStatusShows(/! mine has no working leader: me has disconnected[^]*\nmine +nobody/));
+  stop.abort();
+  await running;
+});
+
+await t.test("the store's leader is paused repeatedly, and the report is JSON", async (t) => {
+  const { code, stdout, stderr } = await (await startChaos('store', '--pause', '--rounds', '2', '-o', 'json')).ended;
+  t.equal(code, 0, stderr);
+  const report = JSON.parse(stdout) as { readonly timeline: readonly { readonly type: string }[] };
+  t.match(report, { ok: true, fault: 'pause', verification: { ok: true } });
+  const round = ['paused', 'took-over', 'resumed', 'recovered'];
+  t.strictSame(
+    report.timeline.map(({ type }) => type),
+    [...round, ...round],
+  );
+});
+
+await t.test('Ctrl-C resumes the paused leader and deletes the namespace', async (t) => {
+  const run = await startChaos('controllers', '--pause', '--rounds', '100');
+  const pid = await untilPaused(run);
+  run.child.kill('SIGINT');
+  const { code, stdout } = await run.ended;
+  t.equal(code, 130);
+  t.match(stdout, /Interrupted[^]*acknowledged writes are in the store/);
+  t.strictSame([isPaused(pid), await hasNamespace()], [false, false]);
+});
+
+await t.test('after kill -9 of the command, the paused leader resumes and the namespace goes', async (t) => {
+  const run = await startChaos('scheduler', '--pause', '--rounds', '100');
+  const pid = await untilPaused(run);
+  run.child.kill('SIGKILL');
+  await t.resolves(until('all is undone', async () => !isPaused(pid) && !(await hasNamespace())));
+});
+
+await t.test('a write that vanishes from the store makes the command exit with 1', async (t) => {
+  const run = await startChaos('store');
+  const key = `${configMaps.resource.storagePrefix}flotilla-chaos/write-1`;
+  await until(
+    'the first write is removed',
+    async () => (await etcd.kv.deleteRange({ key }).catch(() => ({ deleted: 0 }))).deleted === 1,
+    10,
+  );
+  const { code, stdout } = await run.ended;
+  t.equal(code, 1);
+  t.match(stdout, 'Acknowledged writes that are not in the store: 1 (write-1)');
+  t.notOk(await hasNamespace());
+});
+
+await t.test(
+  'a process whose pid is in running.json, but which is not a child of the supervisor, gets no signal',
+  async (t) => {
+    const stranger = spawn('sleep', ['600'], unprivilegedUser(flotillaCommand));
+    const file = join(dirname(cluster.kubeconfig), 'running.json');
+    const [original, running] = [readFileSync(file), cluster.running()];
+    t.teardown(() => {
+      stranger.kill();
+      writeFileSync(file, original);
+    });
+    const processes = running.processes.map((one) => (one.component === 'brain' ? { ...one, pid: stranger.pid } : one));
+    writeFileSync(file, JSON.stringify({ ...running, processes }));
+    const { code, stdout } = await (await startChaos('store')).ended;
+    t.equal(code, 1);
+    t.match(stdout, /brain-\d is not a process of this cluster/);
+    t.equal(stranger.signalCode, null);
+  },
+);
+
+await t.test('a degraded cluster is refused', async (t) => {
+  cluster.kill('scheduler-1', 'SIGSTOP');
+  t.teardown(() => cluster.kill('scheduler-1', 'SIGCONT'));
+  const { code, stderr } = await spawnChaos(['store']).ended;
+  t.equal(code, 1);
+  t.match(stderr, /already degraded, so nothing was done: .*scheduler-1 is paused/);
+  t.notOk(await hasNamespace());
+});
