@@ -19,15 +19,16 @@ t.test('the packed package', async (t) => {
     return (await run(process.execPath, [file], { cwd: directory })).stdout;
   };
 
-  await t.test("the README's examples do what they say, and their processes end by themselves", async (t) => {
-    const readme = await readFile(join(repository, 'README.md'), 'utf8');
-    const examples = [...readme.matchAll(/```js\n([\s\S]*?)```/g)].map(([, example = '']) => example);
-    t.match(examples, [/flotilla\/cluster/, /flotilla\/brain/]);
-    const commands = [/^export PATH=.*/m, /^flotilla example >.*/m].map((line) => line.exec(readme)?.[0] ?? 'false');
-    await run('sh', ['-ec', commands.join('\n')], { cwd: directory });
-    for (const example of examples) {
-      const asserted = example.replace('console.assert', 'assert');
-      await t.resolves(runProgram(`import assert from 'node:assert';\n${asserted}`));
+  await t.test("the docs' examples of a failover work, and their processes end by themselves", async (t) => {
+    await run('sh', ['-ec', 'mkdir examples; node_modules/.bin/flotilla example > examples/web.yaml'], {
+      cwd: directory,
+    });
+    for (const page of ['embedding.md', 'testing.md']) {
+      const text = await readFile(join(repository, 'docs', page), 'utf8');
+      const example = [...text.matchAll(/```js\n(.*?)```/gs)].find(([, code]) => code?.includes('.kill('))?.[1];
+      t.ok(example, `${page} has one`);
+      const asserted = example?.replace('console.assert', 'assert');
+      await t.resolves(runProgram(`import assert from 'node:assert';\n${asserted}`), page);
     }
   });
 

@@ -1,4 +1,4 @@
-/** `flotilla/cluster`: a cluster inside a test. It runs in a worker thread, or in a process if its pods are real. */
+/** `flotilla/cluster`: a cluster inside a test. It runs in a worker thread, or in a process if its pods are real or it is replicated. */
 import { OperatingError } from '@flotilla/base';
 import type { Cluster, StartClusterOptions } from './test-cluster/api.ts';
 import { startProcess } from './test-cluster/process-host.ts';
@@ -20,7 +20,7 @@ const hosts = { simulated: startThread, real: startProcess };
  * @throws OperatingError `INVALID_OPTIONS`, or with the code and the message of the component that did not start
  */
 export async function startCluster(options: StartClusterOptions = {}): Promise<Cluster> {
-  const { nodes = 1, pods = 'simulated', imageFallback = false } = options;
+  const { nodes = 1, pods = 'simulated', imageFallback = false, replicated = false } = options;
   if (!Number.isSafeInteger(nodes) || nodes < 0) {
     throw new OperatingError('INVALID_OPTIONS', `nodes: ${nodes} is not a whole number of 0 or more`);
   }
@@ -29,7 +29,7 @@ export async function startCluster(options: StartClusterOptions = {}): Promise<C
   }
   // The methods need the typed client. Its code loads while the cluster starts in another thread.
   const [host, { clusterOf }] = await Promise.all([
-    hosts[pods]({ nodes, imageFallback }),
+    (replicated ? startProcess : hosts[pods])({ nodes, pods, imageFallback, replicated }),
     import('./test-cluster/methods.ts'),
   ]);
   return clusterOf(host);

@@ -14,6 +14,11 @@ export interface StartClusterOptions {
    * only the image `none` does, and other pods wait in `ImagePullBackOff`.
    */
   readonly imageFallback?: boolean;
+  /**
+   * For tests of a failover: runs three members of the store (`brain-1` to `brain-3`) and two each of `apiserver-N`,
+   * `scheduler-N` and `controllers-N`, all as processes that `kill` can end. Such a cluster has no snapshots. Default: false.
+   */
+  readonly replicated?: boolean;
 }
 
 export interface ReadyOptions {
@@ -63,10 +68,26 @@ export interface Cluster extends Scope {
   readonly client: ApiClient;
   /** Makes a namespace, in which pods can be created at once. Default name: `test-` and a random text. */
   namespace(name?: string): Promise<TestNamespace>;
-  /** Remembers all objects. Rejects with the code `NOT_SUPPORTED` where pods are real. */
+  /** Remembers all objects. Rejects with the code `NOT_SUPPORTED` where pods are real, or the cluster is replicated. */
   snapshot(): Promise<ClusterSnapshot>;
   /** Restores all objects to their state in the snapshot. */
   restore(snapshot: ClusterSnapshot): Promise<void>;
+  /**
+   * Waits until an election has a working leader, and returns its name. `election` is `store`, `scheduler`, `controllers`, or
+   * the name of an election of your own. Rejects with the code `NO_LEADER` after two minutes, and with `NOT_SUPPORTED`
+   * unless the cluster is `replicated`.
+   */
+  leader(election: string): Promise<string>;
+  /**
+   * Ends a process, such as `brain-2` or `apiserver-1`, with SIGKILL. It stays down until `restart`. Rejects with the code
+   * `NO_SUCH_PROCESS`, and with `NOT_SUPPORTED` unless the cluster is `replicated`.
+   */
+  kill(name: string): Promise<void>;
+  /**
+   * Starts a killed process again with its data and its ports, and resolves when it is ready. A member is ready only once
+   * the store has a quorum. Rejects with the code `COMPONENT_RUNNING` if the process is not down.
+   */
+  restart(name: string): Promise<void>;
   /** Stops the cluster; nothing of it is left. Idempotent. */
   close(): Promise<void>;
   /** Like `close`, for `await using`. */

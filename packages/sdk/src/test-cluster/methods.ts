@@ -1,20 +1,31 @@
 /** The methods that a program calls on its test cluster. */
 import { randomBytes } from 'node:crypto';
 import { type ApiClientOptions, createApiClient } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
 import { type KubeConnection, connectionTo, successful } from '../kube/connection.ts';
 import type { Cluster, TestNamespace } from './api.ts';
+import type { FailoverRequest } from './failover.ts';
 import { pause, scopeOf } from './scope.ts';
 
-/** The host of a test cluster: a thread for simulated pods, a process for real ones. */
+/** The host of a test cluster: a thread for simulated pods, a process for real pods or replicas. */
 export interface ClusterHost extends Pick<Cluster, 'kubeconfig' | 'snapshot' | 'restore'> {
   /** The address and the credential of the cluster's administrator. */
   readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
+  /** Absent unless the cluster is replicated. */
+  readonly failover?: ((request: FailoverRequest) => Promise<string>) | undefined;
   end(): Promise<void>;
 }
 
 const pollMs = 10;
 
-export function clusterOf({ access, kubeconfig, snapshot, restore, end }: ClusterHost): Cluster {
+export function clusterOf({
+  access,
+  kubeconfig,
+  snapshot,
+  restore,
+  failover = refuseFailover,
+  end,
+}: ClusterHost): Cluster {
   const connection = connectionTo(access);
   const client = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-test' });
   let closing: Promise<void> | undefined;
@@ -32,9 +43,17 @@ export function clusterOf({ access, kubeconfig, snapshot, restore, end }: Cluste
     namespace: (name = `test-${randomBytes(4).toString('hex')}`) => makeNamespace(connection, name),
     snapshot,
     restore,
+    leader: (name) => failover({ type: 'leader', name }),
+    kill: async (name) => void (await failover({ type: 'kill', name })),
+    restart: async (name) => void (await failover({ type: 'restart', name })),
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+function refuseFailover({ type }: FailoverRequest): Promise<never> {
+  const text = `${type}() needs a cluster that has replicas: use startCluster({ replicated: true })`;
+  return Promise.reject(new OperatingError('NOT_SUPPORTED', text));
 }
 
 async function makeNamespace(connection: KubeConnection, name: string): Promise<TestNamespace> {

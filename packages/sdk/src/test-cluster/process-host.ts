@@ -1,17 +1,23 @@
-/** Starts the process that runs a cluster with real pods (`real-cluster.ts`). That process outlives a killed program, and cleans up after it. */
+/** Starts the process that runs a cluster with real pods or with replicas (`real-cluster.ts`). That process outlives a killed program, and cleans up after it. */
 import { fileURLToPath } from 'node:url';
 import { OperatingError } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { StartClusterOptions } from './api.ts';
+import type { FailoverRequest } from './failover.ts';
 import type { ClusterHost } from './methods.ts';
 
-export type RealClusterOptions = Required<Pick<StartClusterOptions, 'nodes' | 'imageFallback'>>;
+export type RealClusterOptions = Required<Pick<StartClusterOptions, 'nodes' | 'pods' | 'imageFallback' | 'replicated'>>;
 
 type Ready = Pick<ClusterHost, 'access' | 'kubeconfig'>;
 
 export type ProcessMessage =
   | ({ readonly type: 'ready' } & Ready)
-  | { readonly type: 'failed'; readonly code: string; readonly message: string };
+  | { readonly type: 'failed'; readonly code: string; readonly message: string }
+  | { readonly type: 'done'; readonly id: number; readonly result: string }
+  | { readonly type: 'rejected'; readonly id: number; readonly code: string; readonly message: string };
+
+/** Each failover request is answered once, under its id. */
+export type ProcessRequest = 'close' | (FailoverRequest & { readonly id: number });
 
 export async function startProcess(options: RealClusterOptions): Promise<ClusterHost> {
   const start = fileURLToPath(new URL('./start.cjs', import.meta.url));
@@ -25,15 +31,20 @@ export async function startProcess(options: RealClusterOptions): Promise<Cluster
   });
   let failure: Error | undefined;
   child.on('error', (error) => (failure ??= error));
-  const ended = new Promise<void>((resolve) => {
+  const ended = new Promise<undefined>((resolve) => {
     child.once('close', (code, signal) => {
       if (code !== 0) failure ??= new OperatingError('CLUSTER_ENDED', `the cluster has ended with ${signal ?? code}`);
-      resolve();
+      resolve(undefined);
     });
   });
+  const waiting = new Map<number, { resolve(result: string): void; reject(error: Error): void }>();
+  let requests = 0;
   const started = new Promise<Ready>((resolve) => {
     child.on('message', (message: ProcessMessage) => {
       if (message.type === 'ready') resolve(message);
+      else if (message.type === 'done') waiting.get(message.id)?.resolve(message.result);
+      else if (message.type === 'rejected')
+        waiting.get(message.id)?.reject(new OperatingError(message.code, message.message));
       else failure ??= new OperatingError(message.code, message.message);
     });
   });
@@ -42,12 +53,34 @@ export async function startProcess(options: RealClusterOptions): Promise<Cluster
   // A program that forgets to close its cluster still ends, and the cluster ends with it.
   child.unref();
   child.channel?.unref();
+  let isEnding = false;
+  const failover = async (request: FailoverRequest): Promise<string> => {
+    const id = requests++;
+    const answered = new Promise<string>((resolve, reject) => waiting.set(id, { resolve, reject }));
+    // A program that only waits for an answer must not end before it.
+    child.ref();
+    if (child.connected) child.send({ ...request, id } satisfies ProcessRequest);
+    const result = await Promise.race([answered, ended]).finally(() => {
+      waiting.delete(id);
+      if (waiting.size === 0 && !isEnding) child.unref();
+    });
+    if (result === undefined) throw failure ?? new OperatingError('CLUSTER_ENDED', 'the cluster has ended');
+    return result;
+  };
+  const refuseSnapshots = (): Promise<never> => {
+    const reason = options.replicated
+      ? 'a replicated cluster has no snapshots'
+      : "a snapshot can't bring back the processes and files of real pods";
+    return Promise.reject(new OperatingError('NOT_SUPPORTED', `${reason}: give each test a cluster.namespace()`));
+  };
   return {
     access: ready.access,
     kubeconfig: ready.kubeconfig,
     snapshot: refuseSnapshots,
     restore: refuseSnapshots,
+    failover: options.replicated ? failover : undefined,
     async end() {
+      isEnding = true;
       child.ref();
       child.channel?.ref();
       if (child.connected) child.send('close');
@@ -55,9 +88,4 @@ export async function startProcess(options: RealClusterOptions): Promise<Cluster
       if (failure) throw failure;
     },
   };
-}
-
-function refuseSnapshots(): Promise<never> {
-  const text = "a snapshot can't bring back the processes and files of real pods: give each test a cluster.namespace()";
-  return Promise.reject(new OperatingError('NOT_SUPPORTED', text));
 }

@@ -1,6 +1,6 @@
 /**
- * The process of `startCluster({ pods: 'real' })`: the supervisor of `flotilla up` on a temporary directory. It stops the cluster and
- * removes the directory when its parent sends a message or is gone.
+ * The process of `startCluster` with real pods or with replicas: the supervisor of `flotilla up` on a temporary directory. It stops the cluster and
+ * removes the directory when its parent sends `close` or is gone.
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -8,23 +8,27 @@ import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { OperatingError, codeOf, messageOf, systemClock, systemRandomness } from '@flotilla/base';
-import { parseClusterConfig, stateDirectory, withLocalCluster } from '@flotilla/cluster';
+import { type LocalCluster, parseClusterConfig, stateDirectory, withLocalCluster } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { destroyState } from '@flotilla/cluster/maintenance';
 import { untilAccountExists } from './default-account.ts';
-import type { ProcessMessage, RealClusterOptions } from './process-host.ts';
+import { serveFailover } from './failover.ts';
+import type { ProcessMessage, ProcessRequest, RealClusterOptions } from './process-host.ts';
 
 /** Name, ports and loopback addresses are chosen at random, so that test files can run side by side. */
-function drawConfig({ nodes, imageFallback }: RealClusterOptions): object {
+function drawConfig({ nodes, pods, imageFallback, replicated }: RealClusterOptions): object {
+  const named = (prefix: string, length: number) => Array.from({ length }, (_, i) => ({ name: `${prefix}-${i + 1}` }));
+  const replicas = replicated ? 2 : 1;
   return {
     name: `test-${randomBytes(4).toString('hex')}`,
-    processes: 'one',
+    processes: replicated ? 'separate' : 'one',
     ports: 'auto',
-    brain: { members: [{ name: 'brain-1' }] },
-    apiServers: [{ name: 'apiserver-1' }],
-    dns: 1,
+    brain: { members: named('brain', replicated ? 3 : 1) },
+    apiServers: named('apiserver', replicas),
+    schedulers: replicas,
+    controllers: replicas,
     images: { fallback: imageFallback },
-    kubelets: Array.from({ length: nodes }, (_, i) => ({ name: `node-${i + 1}` })),
+    ...(pods === 'real' ? { dns: 1, kubelets: named('node', nodes) } : { runtime: 'process', kubelets: [] }),
     // A busy test machine must not make a node look dead.
     nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 },
   };
@@ -35,6 +39,16 @@ function tell(message: ProcessMessage): Promise<unknown> {
   return new Promise((resolve) => process.send?.(message, undefined, {}, resolve));
 }
 
+async function answer(cluster: LocalCluster, request: ProcessRequest): Promise<void> {
+  if (request === 'close') return;
+  const { id } = request;
+  try {
+    await tell({ type: 'done', id, result: await serveFailover(cluster, request) });
+  } catch (error) {
+    await tell({ type: 'rejected', id, code: codeOf(error) ?? 'CLUSTER_FAILED', message: messageOf(error) });
+  }
+}
+
 async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<void> {
   const stateBase = await mkdtemp(join(tmpdir(), 'flotilla-'));
   try {
@@ -43,10 +57,22 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
     const system = { clock: systemClock, randomness: systemRandomness, env: process.env };
     // The cluster is thrown away with all its data, so a test does not wait for its pods.
     const killPods = AbortSignal.abort();
-    const options = { ...system, config, configFile, stateBase, signal, killPods, grpcEngine: 'builtin' } as const;
-    await withLocalCluster(options, async ({ state, admin, unready }) => {
+    const simulatedNodes = wanted.pods === 'simulated' ? wanted.nodes : 0;
+    const options = {
+      ...system,
+      simulatedNodes,
+      config,
+      configFile,
+      stateBase,
+      signal,
+      killPods,
+      grpcEngine: 'builtin',
+    } as const;
+    await withLocalCluster(options, async (cluster) => {
+      const { state, admin, unready } = cluster;
       if (unready !== undefined) throw new OperatingError('NOT_READY', unready);
       await untilAccountExists(admin.api);
+      process.on('message', (request: ProcessRequest) => void answer(cluster, request));
       await tell({ type: 'ready', access: admin.access, kubeconfig: await readFile(state.kubeconfig, 'utf8') });
       saveCodeCache();
       await once(signal, 'abort');
@@ -62,7 +88,8 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
 /** @param options `RealClusterOptions` as JSON @returns the exit code */
 export async function runRealCluster(options: string): Promise<number> {
   const stopping = new AbortController();
-  for (const event of ['message', 'disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
+  for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
+  process.on('message', (request: ProcessRequest) => request === 'close' && stopping.abort());
   if (!process.connected) stopping.abort();
   try {
     await run(JSON.parse(options) as RealClusterOptions, stopping.signal);
