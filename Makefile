@@ -6,41 +6,61 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down runnable build check test test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
 
-node_modules/.installed: package.json package-lock.json $(wildcard packages/*/package.json)
+MANIFESTS := package.json package-lock.json $(wildcard packages/*/package.json)
+# The packages that generated files wait for. `make up` in a fresh clone installs fewer.
+INSTALLED := node_modules/.installed
+
+node_modules/.installed: $(MANIFESTS)
 	npm ci --prefer-offline --no-audit --no-fund
 	node_modules/.bin/tap build
 	@touch $@
 
+# The workspaces' dependencies, without the tools of the root: the test runner, the linters and the tests' clients.
+node_modules/.installed-for-up: $(MANIFESTS)
+	@echo 'make: installing the libraries (the tools for tests are left out)'
+	@npm ci --workspaces --prefer-offline --no-audit --no-fund --loglevel=error
+	@touch $@
+
 proto: packages/wire/gen/wire.js packages/wire/gen/openapi.js packages/wire/gen/cri.js packages/wire/gen/csi.js packages/wire/gen/descriptor.js
 
-packages/wire/gen/wire.js packages/wire/gen/openapi.js packages/wire/gen/cri.js packages/wire/gen/csi.js packages/wire/gen/descriptor.js packages/wire/gen/reflection.js packages/wire/gen/file-descriptors.js &: node_modules/.installed $(wildcard packages/wire/scripts/*) $(shell find proto -name '*.proto')
+packages/wire/gen/wire.js packages/wire/gen/openapi.js packages/wire/gen/cri.js packages/wire/gen/csi.js packages/wire/gen/descriptor.js packages/wire/gen/reflection.js packages/wire/gen/file-descriptors.js &: $(INSTALLED) $(wildcard packages/wire/scripts/*) $(shell find proto -name '*.proto')
 	packages/wire/scripts/generate.sh
 
 # The facts about Kubernetes' objects, as the code loads them, and their types.
-packages/api/gen/fields.js: node_modules/.installed $(wildcard packages/api/scripts/*.js packages/api/facts/*)
+packages/api/gen/fields.js: $(INSTALLED) $(wildcard packages/api/scripts/*.js packages/api/facts/*)
 	node packages/api/scripts/generate.js
 
 BUNDLE := packages/cli/dist/bundle
 # The simulator is not bundled, and the dashboard is bundled from its sources.
 BUNDLED := $(filter-out %/simulator/dist %/dashboard/dist,$(addsuffix dist,$(wildcard packages/*/))) packages/*/gen packages/*/package.json packages/*/src packages/cli/scripts package.json package-lock.json
-# The first file that is newer than the bundle. Without a bundle it prints a complaint, which counts too.
-NEWER := find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/LICENSES.txt -print -quit 2>&1
+# Prints the first file that is newer than a file of the bundle. Without that file it prints a complaint, which counts too.
+newer = find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/$(1) -print -quit 2>&1
 
 # Programs outside of `packages/` import `flotilla/brain` as a user does: the bundle has its types.
 build: node_modules/.installed proto packages/api/gen/fields.js ## compile everything
 	$(TSC) packages/cli
-	@[ -z "$$($(NEWER))" ] || { set -x; node packages/cli/scripts/bundle.js; }
+	@[ -z "$$($(call newer,LICENSES.txt))" ] || { set -x; node packages/cli/scripts/bundle.js; }
 	$(TSC)
 
-up: build ## start a cluster on this machine; Ctrl-C stops it (CONFIG=cluster-configs/single.yaml)
+# Only what a cluster runs: no tests, no benchmarks and no type check. A full installation is kept, if there is one.
+runnable: $(or $(wildcard node_modules/.installed),node_modules/.installed-for-up)
+	@[ -z "$$($(call newer,start.cjs))$$(find proto packages/api/facts -newer $(BUNDLE)/start.cjs 2>&1)" ] || { set -e; \
+	echo 'make: generating code from proto/ and from the Kubernetes API'; \
+	$(MAKE) --silent --jobs=2 INSTALLED=$< packages/wire/gen/wire.js packages/api/gen/fields.js; \
+	echo 'make: compiling the packages (`make build` also checks their types)'; \
+	node packages/cli/scripts/transpile.js; \
+	echo 'make: bundling the flotilla command'; \
+	node packages/cli/scripts/bundle.js --for-up; }
+
+up: runnable ## start a cluster on this machine; Ctrl-C stops it (CONFIG=cluster-configs/single.yaml)
 	$(FLOTILLA) up --config $(CONFIG) --apply examples/web.yaml
 
-down: build ## stop a cluster that runs in the background
+down: runnable ## stop a cluster that runs in the background
 	$(FLOTILLA) down --config $(CONFIG)
 
 check: build ## types, lint, format, import rules, unused code
@@ -151,4 +171,4 @@ turns: build $(NODE24) ## find the longest turn of the event loop under large re
 	node bench/dist/store/long-turns.js --node $(NODE24)
 
 clean: ## remove what was built
-	rm -rf reference packages/*/dist packages/*/dist-test packages/*/gen dist-test bench/dist .node node_modules/.installed
+	rm -rf reference packages/*/dist packages/*/dist-test packages/*/gen dist-test bench/dist .node node_modules/.installed*

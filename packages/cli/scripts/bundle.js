@@ -5,6 +5,9 @@
  *
  * The bundle is all that the npm package has of our code and of every library, LevelDB's binaries included: the package depends on none. What programs
  * import from it (`flotilla/brain`, …) is one CommonJS file each, which every module system of Node loads.
+ *
+ * `--for-up` leaves out what a cluster runs without: the daemons' own scripts, in whose place `start.cjs` runs `program.cjs`, the
+ * type declarations, and LICENSES.txt. The Makefile knows a complete bundle by that last file.
  */
 import { createHash } from 'node:crypto';
 import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,6 +23,7 @@ import { licensesOf } from './licenses.js';
 import * as x509 from './x509.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
+const isComplete = !process.argv.includes('--for-up');
 const loaded = createRequire(import.meta.url);
 const outdir = `${root}packages/cli/dist/bundle`;
 
@@ -154,7 +158,7 @@ const lazyImporters = [
 /** Matches what they import so. Each import that a plugin's filter matches costs a call from esbuild's process to this one. */
 const lazyPath = new RegExp(
   `^(${lazyImporters
-    .flatMap((file) => [...readFileSync(file, 'utf8').matchAll(/import\('(.+?)'\)/g)])
+    .flatMap((file) => [...readFileSync(file, 'utf8').matchAll(/import\(['"](.+?)['"]\)/g)])
     .map(([, path]) => path.replaceAll('.', '[.]'))
     .join('|')})$`,
 );
@@ -285,8 +289,7 @@ const built = await Promise.all(
     ...libraries,
     ...publicFiles,
     program,
-    ...processes,
-    ...hostProcesses,
+    ...(isComplete ? [...processes, ...hostProcesses] : []),
     clusterScript,
     dashboard,
   ].map((one) => build(one)),
@@ -297,11 +300,16 @@ for (const system of levelSystems) {
 }
 copyFileSync(`${root}packages/runtime/dist/process/bind-pod-address.cjs`, `${outdir}.new/bind-pod-address.cjs`);
 copyFileSync(`${root}packages/runtime/dist/stdio/log-process.cjs`, `${outdir}.new/log-process.cjs`);
-writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
-writeFileSync(
-  `${outdir}.new/LICENSES.txt`,
-  licensesOf([...built.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...Object.values(typeLibraries)], root),
-);
+if (isComplete) {
+  writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
+  writeFileSync(
+    `${outdir}.new/LICENSES.txt`,
+    licensesOf(
+      [...built.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...Object.values(typeLibraries)],
+      root,
+    ),
+  );
+}
 rmSync(outdir, { recursive: true, force: true });
 renameSync(`${outdir}.new`, outdir);
 
