@@ -1,11 +1,14 @@
-/** The walk of docs/running.md, command by command, with the kubectl and etcdctl of the machine. */
+/** The walks of the README and of docs/running.md, command by command, with the kubectl and etcdctl of the machine. */
 import { X509Certificate } from 'node:crypto';
+import { symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { CertificateSigningRequest, Node } from '@flotilla/api';
 import t from 'tap';
 import { exampleManifest, startCluster } from './support/cluster.ts';
 import { fetchText, serviceUrl, untilReady } from './support/objects.ts';
 import { isAlive } from './support/processes.ts';
+import { commandsUnder, readme, root } from './support/readme.ts';
 import { missingTools } from './support/tools.ts';
 import { until } from './support/until.ts';
 
@@ -28,6 +31,29 @@ t.test("the newcomer's walk", { skip: missingTools('kubectl', 'etcdctl') }, asyn
     const { stdout } = await cluster.kubectl('get', 'pods', '-o', 'wide');
     t.match(stdout, /^NAME +READY +STATUS +RESTARTS +AGE +IP +NODE/);
     t.equal(stdout.match(/ 1\/1 +Running /g)?.length, 3, stdout);
+  });
+
+  await t.test("the README's commands kill a leader, and run its gRPC client and its controller", async (t) => {
+    for (const name of ['examples', 'node_modules']) symlinkSync(join(root, name), join(cluster.directory, name));
+    const type = async (commands: readonly string[]): Promise<string> => {
+      const script = ['set -e', 'unset KUBECONFIG', ...commandsUnder('The `flotilla` command'), ...commands];
+      const { code, stdout, stderr } = await cluster.shell(script.join('\n'));
+      t.equal(code, 0, commands.join('; '), { stdout, stderr });
+      return stdout;
+    };
+    const withoutFigures = (text: string): string =>
+      text
+        .replace(/^Cluster \w+/, '')
+        .replace(/ *\d+/g, 'N')
+        .trim();
+    const shown = /```text\n(.*?)```/s.exec(readme)?.[1] ?? '';
+    t.equal(withoutFigures(await type(commandsUnder('Kill a leader'))), withoutFigures(shown), 'as the README shows');
+    t.match(await type(commandsUnder('A gRPC client')), /^ADDED node-3$/m);
+    const retried = (command: string): string =>
+      command.includes('# once')
+        ? `for _ in $(seq 120); do ${command.replace(/#.*/, '')} && break; sleep 1; done`
+        : command;
+    t.match(await type(commandsUnder('A controller').map(retried)), /^web-images +1 /m);
   });
 
   await t.test('a second apply changes nothing', async (t) => {

@@ -1,27 +1,19 @@
-/** The README's commands, as they are written. `test/embedding` runs its programs. */
+/** The README's commands, as they are written. `newcomer.test.ts` runs those that follow `make up`. */
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { sourceFile } from '../hosts/commands.ts';
 import { hostsMissing, openHosts } from '../hosts/hosts.ts';
 import { flotillaCommand, runCommand } from './support/cluster.ts';
+import { commandsUnder, readme, root } from './support/readme.ts';
 import { give, unprivilegedUser } from './support/unprivileged.ts';
 import { missingTools } from './support/tools.ts';
 import { until } from './support/until.ts';
 
-const root = fileURLToPath(new URL('../../', import.meta.url));
-const readme = readFileSync(join(root, 'README.md'), 'utf8');
-
-function commandsUnder(heading: string): readonly string[] {
-  const [, section = ''] = readme.split(`## ${heading}\n`);
-  return /```sh\n(.*?)\n```/s.exec(section)?.[1]?.split('\n') ?? [];
-}
-
-t.test('the README has under 900 words, and the index names every page of the docs', async (t) => {
-  t.ok(readme.split(/\s+/).filter((word) => /\w/.test(word)).length < 900);
+t.test('the README has under 1,100 words, and the index names every page of the docs', async (t) => {
+  t.ok(readme.split(/\s+/).length < 1100);
   const index = readFileSync(join(root, 'docs/README.md'), 'utf8');
   const pages = readdirSync(join(root, 'docs')).filter((name) => name.endsWith('.md'));
   t.strictSame(
@@ -30,7 +22,16 @@ t.test('the README has under 900 words, and the index names every page of the do
   );
 });
 
-t.test('an ordinary user follows the README', { skip: missingTools('curl') }, async (t) => {
+t.test("the README's programs are the files that its commands run", async (t) => {
+  const programs = [...readme.matchAll(/```js\n(.*?)```/gs)].map(([, program]) => program);
+  const files = [...readme.matchAll(/^node (examples\/\S+)/gm)].map(([, file = '']) =>
+    readFileSync(join(root, file), 'utf8'),
+  );
+  t.equal(programs.length, 2);
+  t.strictSame(programs, files);
+});
+
+t.test('an ordinary user follows the README on a laptop', { skip: missingTools('curl') }, async (t) => {
   const home = mkdtempSync(join(tmpdir(), 'flotilla-readme-'));
   const user = unprivilegedUser(flotillaCommand);
   give(home, user);
@@ -58,7 +59,8 @@ const skip = fullSizeOnly.skip || hostsMissing() || missingTools('make', 'curl',
 t.test('`make up` starts three nodes and a web server', { skip }, async (t) => {
   const host = await (await openHosts(t)).add('laptop');
   // The links keep the project's pointer out of this clone, which other tests use: it must not be rebuilt.
-  const script = 'mkdir /var/lib/clone; cd /var/lib/clone; ln -s "$0"/* .; HOME=$PWD exec make --assume-old=build up';
+  const script =
+    'mkdir /var/lib/clone; cd /var/lib/clone; ln -s "$0"/* .; HOME=$PWD exec make --assume-old=runnable up';
   const [, url = ''] = await host.start(['sh', '-ec', script, root]).printed(/^Service web: (\S+)/m);
   t.match(await host.sh('curl -sSf --retry 60 --retry-delay 1 --retry-all-errors "$1"', url), /^hello from web-/);
   t.match(await host.sh('cd /var/lib/clone; flotilla get nodes; flotilla down'), /node-3 +Ready/);

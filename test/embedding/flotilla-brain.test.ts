@@ -19,17 +19,21 @@ t.test('the packed package', async (t) => {
     return (await run(process.execPath, [file], { cwd: directory })).stdout;
   };
 
-  await t.test("the docs' examples of a failover work, and their processes end by themselves", async (t) => {
-    await run('sh', ['-ec', 'mkdir examples; node_modules/.bin/flotilla example > examples/web.yaml'], {
-      cwd: directory,
-    });
-    for (const page of ['embedding.md', 'testing.md']) {
-      const text = await readFile(join(repository, 'docs', page), 'utf8');
-      const example = [...text.matchAll(/```js\n(.*?)```/gs)].find(([, code]) => code?.includes('.kill('))?.[1];
-      t.ok(example, `${page} has one`);
-      const asserted = example?.replace('console.assert', 'assert');
-      await t.resolves(runProgram(`import assert from 'node:assert';\n${asserted}`), page);
-    }
+  const runFailoverExample = async (page: string): Promise<string> => {
+    const text = await readFile(join(repository, 'docs', page), 'utf8');
+    const example = [...text.matchAll(/```js\n(.*?)```/gs)].find(([, code]) => code?.includes('.kill('))?.[1];
+    if (example === undefined) throw new Error(`${page} has no example of a failover`);
+    return await runProgram(`import assert from 'node:assert';\n${example.replace('console.assert', 'assert')}`);
+  };
+
+  await t.test('the example of embedding.md works, and its process ends by itself', async (t) => {
+    await t.resolves(runFailoverExample('embedding.md'));
+  });
+
+  await t.test('the failover of testing.md works, and its process ends by itself', fullSizeOnly, async (t) => {
+    const script = 'mkdir examples; node_modules/.bin/flotilla example > examples/web.yaml';
+    await run('sh', ['-ec', script], { cwd: directory });
+    await t.resolves(runFailoverExample('testing.md'));
   });
 
   await t.test('a brain on a directory is there again in the next process', async (t) => {

@@ -1,0 +1,13 @@
+import { configMaps, controllerReference, deployments, runController } from 'flotilla/client';
+
+await runController({
+  name: 'image-lister',
+  kind: deployments,
+  owns: [configMaps],
+  async reconcile(deployment, { client }) {
+    const { namespace, name } = deployment.metadata;
+    const images = deployment.spec.template.spec.containers.map(({ image }) => image).join('\n');
+    const metadata = { namespace, name: `${name}-images`, ownerReferences: [controllerReference(deployment)] };
+    await client.resource(configMaps).apply({ apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { images } });
+  },
+});

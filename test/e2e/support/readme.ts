@@ -1,0 +1,15 @@
+/** The README's text, for the tests that follow it. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+export const root = fileURLToPath(new URL('../../../', import.meta.url));
+export const readme = readFileSync(join(root, 'README.md'), 'utf8');
+
+/** Returns the lines of the first shell block under a heading. */
+export function commandsUnder(heading: string): readonly string[] {
+  const [, section = ''] = readme.split(`## ${heading}\n`);
+  const block = /```sh\n(.*?)\n```/s.exec(section)?.[1];
+  if (block === undefined) throw new Error(`the README has no commands under "${heading}"`);
+  return block.split('\n');
+}
