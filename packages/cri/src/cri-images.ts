@@ -23,6 +23,8 @@ export interface Image {
   readonly username: string;
   /** Exempt from image garbage collection. */
   readonly pinned: boolean;
+  /** Not in CRI. True if it has a tag that was built or loaded, so that no registry may have it. Set by `listImages`. */
+  readonly isLocal?: boolean;
   /** Not in CRI. */
   readonly healthcheck?: ImageHealthcheck | undefined;
   /** Not in CRI: the VOLUME directories, as the image spells them. */

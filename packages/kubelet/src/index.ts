@@ -9,7 +9,7 @@ export { Pressure } from './eviction/pressure.ts';
 export { evictionOrder } from './eviction/order.ts';
 export { evictionSettings, type EvictionSettings } from './eviction/thresholds.ts';
 export { allocatableOf, parseReserved } from './node/allocatable.ts';
-export { defaultImageGcLimits, imageGcLimits, planRemoval } from './node/image-gc.ts';
+export { createImageGc, defaultImageGcLimits, imageGcLimits, planRemoval } from './node/image-gc.ts';
 export { type ShutdownPeriod, shutdownPeriods } from './shutdown/node-shutdown.ts';
 export { createKeptPodStopper } from './shutdown/kept-pods.ts';
 export type { PodStopper, RunningPod } from './shutdown/stop-pods.ts';

@@ -29,7 +29,7 @@ import { keepRenewed, type RenewalOptions } from './certificates/renewal.ts';
 import { withRenewalMetrics, type Renewal } from './certificates/renewal-metrics.ts';
 import { configurationOf, kubeletDefaults } from './configuration.ts';
 import type { NodeDns } from './container/config/dns-config.ts';
-import { createSharedImages } from './container/shared-images.ts';
+import { createSharedImages, readSharedImages } from './container/shared-images.ts';
 import { csiRecordsIn } from './csi/layout.ts';
 import { createNodeCsi } from './csi/node-csi.ts';
 import { createEvictions } from './eviction/evictions.ts';
@@ -299,7 +299,10 @@ function manageResources(options: MeteredOptions, { pods, csi, events, changed, 
     const ofCsi = pods.list().flatMap((pod) => csi.statsOf(identityOf(pod).uid));
     return volumeMetrics([...ofCsi, ...(await options.ownMetrics.volumes.localStats())]);
   });
-  const imageGc = images && createImageGc({ runtime: containers, images, limits, record, clock, logger });
+  const sharedImageIds =
+    options.imageServers && (async () => (await readSharedImages(options.client)).map(({ id }) => id));
+  const imageGc =
+    images && createImageGc({ runtime: containers, images, limits, sharedImageIds, record, clock, logger });
   const evictions = createEvictions({
     settings: options.eviction,
     usage,

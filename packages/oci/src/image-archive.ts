@@ -80,7 +80,13 @@ export async function loadImages(
         for (const blob of blobs) await keepBlob(store, blob, members);
         const { id } = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(manifest.config.digest))));
         const size = blobs.reduce((sum, blob) => sum + blob.size, 0);
-        const record = { id, manifest: await store.writeBlob(bytes), size, createdAtMs: clock.wallMs() };
+        const record = {
+          id,
+          manifest: await store.writeBlob(bytes),
+          size,
+          isPulled: false,
+          createdAtMs: clock.wallMs(),
+        };
         for (const one of full) records.set(one, { ...record, name: one });
       }
       for (const record of records.values()) await store.name(record);

@@ -10,7 +10,13 @@ import { formatImageName, parseImageName, parseTag } from './format/image-name.t
 import { writeArchive } from './archive-writer.ts';
 import { pushImage, type PushRequest } from './registry/push.ts';
 import { pullImage } from './registry/pull.ts';
-import { openImageStore, type ImageRecord, type ImageStore, type StoredImage } from './store/image-store.ts';
+import {
+  isLocalTag,
+  openImageStore,
+  type ImageRecord,
+  type ImageStore,
+  type StoredImage,
+} from './store/image-store.ts';
 import type { Platform } from './format/manifest.ts';
 import { type RegistryClient, createRegistryClient } from './registry/client.ts';
 import { fromAnyServer } from './registry/image-servers.ts';
@@ -60,6 +66,11 @@ export interface ImageLibrary {
    * @throws OperatingError `IMAGE_NAME_INVALID`
    */
   remove(image: string): Promise<void>;
+  /**
+   * Like `remove`, but given one of an image's several tags, it removes only that tag.
+   * @throws OperatingError `IMAGE_NAME_INVALID`
+   */
+  removeTag(image: string): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -98,6 +109,8 @@ export const platform: Platform = {
   variant: nodeArchitecture === 'arm' ? `v${armVersion()}` : undefined,
 };
 
+const imageIdPattern = /^(?:sha256:)?([0-9a-f]{64})$/;
+
 export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
   const { directory, registries = readRegistrySettings(), registryProxy, env = process.env, clock } = options;
   const store = openImageStore(directory);
@@ -105,7 +118,7 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
 
   /** All names of an image, beginning with the given one. */
   const recordsOf = (image: string): readonly ImageRecord[] => {
-    const id = /^(?:sha256:)?([0-9a-f]{64})$/.exec(image)?.[1];
+    const id = imageIdPattern.exec(image)?.[1];
     const name = id === undefined ? formatImageName(parseImageName(image)) : undefined;
     const records = store.list();
     const found = records.find((record) => (id === undefined ? record.name === name : record.id === `sha256:${id}`));
@@ -134,10 +147,16 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       ...(isNumber && { uid: { value: Number(user) } }),
       username: isNumber ? '' : user,
       pinned: held.has(stored.id),
+      isLocal: records.some((record) => isLocalTag(record, records)),
       ...(stored.config.healthcheck && { healthcheck: stored.config.healthcheck }),
       ...(stored.config.volumes.length > 0 && { volumes: stored.config.volumes }),
     };
     return { image, stored };
+  };
+
+  const forget = async (records: readonly ImageRecord[]): Promise<void> => {
+    for (const { name } of records) store.forget(name);
+    await store.sweep();
   };
 
   return {
@@ -170,7 +189,13 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       ),
     async tag(image, given) {
       const name = formatImageName(parseTag(given));
-      await store.name({ ...existing(image).record, name, index: undefined, createdAtMs: clock.wallMs() });
+      await store.name({
+        ...existing(image).record,
+        name,
+        index: undefined,
+        isPulled: false,
+        createdAtMs: clock.wallMs(),
+      });
       return name;
     },
     async push(image, options) {
@@ -180,9 +205,11 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       return pushImage({ store, registry, image: stored, digest: record.manifest }, request);
     },
     download: registry.download,
-    async remove(image) {
-      for (const { name } of recordsOf(image)) store.forget(name);
-      await store.sweep();
+    remove: (image) => forget(recordsOf(image)),
+    async removeTag(image) {
+      const records = recordsOf(image);
+      const hasOtherTag = records.slice(1).some(({ name }) => !name.includes('@'));
+      await forget(hasOtherTag && !imageIdPattern.test(image) ? records.slice(0, 1) : records);
     },
     close: () => registry.close(),
   };

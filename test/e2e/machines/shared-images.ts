@@ -126,6 +126,8 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
 
   await t.test('a removed image is no longer shared', async (t) => {
     await a.host.sh('flotilla image rm app private:1');
+    // The build has left both in this machine's own store, where they would outlast `leave`.
+    await b.host.sh('flotilla image rm app built');
     t.notMatch(JSON.stringify((await api.resource(configMaps).get(list)).data ?? {}), /library\/app/);
     t.match(await run(c, 'app', 'Never'), /is not present with pull policy of Never/);
   });

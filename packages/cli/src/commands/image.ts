@@ -168,7 +168,7 @@ export async function removeImages(flags: ImageFlags, names: readonly string[], 
   const server = serverOf(flags, context);
   const shared = await sharedBy(server);
   const sharedAs = (name: string) => shared.filter((one) => one.name === formatImageName(parseImageName(name)));
-  await withImages(flags, async ({ find, list, remove }) => {
+  await withImages(flags, async ({ find, list, removeTag }) => {
     const missing = names.filter((name) => !find(name) && sharedAs(name).length === 0);
     if (missing.length > 0) throw new OperatingError('IMAGE_NOT_FOUND', `there is no image ${missing.join(', ')}`);
     if (server)
@@ -181,7 +181,7 @@ export async function removeImages(flags: ImageFlags, names: readonly string[], 
     for (const name of names) {
       if (list().some(({ id, pinned }) => pinned && id === find(name)?.image.id))
         context.report(`WARNING: containers use ${name}; the next one must pull it`);
-      await remove(name);
+      await removeTag(name);
     }
   });
 }

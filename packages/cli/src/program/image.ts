@@ -59,7 +59,7 @@ export function addImageCommands(program: Command, { screen, env, signal }: Prog
     .description('list images')
     .action(async (flags: ImageFlags) => say(await (await load()).listImages(flags, context)));
   withDirectory(group.command('rm <images...>'))
-    .description('remove images and all their tags; running containers are not affected')
+    .description('remove tags, and an image with its last tag or by its ID; running containers are not affected')
     .action(async (images: string[], flags: ImageFlags) => {
       await (await load()).removeImages(flags, images, context);
       for (const image of images) say(`removed ${image}`);

@@ -46,14 +46,17 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
 }
 
 /**
- * Root's image store lies in the default state directory, and local clusters use it too. It goes when the machine leaves,
- * so that its next cluster can't run private images of this one. A set-up that is undone keeps the images from before.
+ * Root's image store lies in the default state directory, and local clusters use it too. The pulled images go when the machine
+ * leaves, so that its next cluster can't run private images of this one. Those that were built or loaded here are the user's
+ * data, and stay. A set-up that is undone keeps all images from before.
  */
 async function removeImages({ state, clock, report }: MachineContext, { isComplete }: MachineRecord): Promise<void> {
   const directory = defaultImageDirectory();
   if (dirname(directory) !== state.root || !existsSync(directory)) return;
-  const { store } = openImageLibrary({ directory, clock });
-  const isNeeded = store.heldImages().size > 0 || (!isComplete && store.list().length > 0);
+  const { store, list, remove } = openImageLibrary({ directory, clock });
+  const pulled = isComplete ? list().filter(({ pinned, isLocal }) => !pinned && isLocal !== true) : [];
+  for (const { id } of pulled) await remove(id);
+  const isNeeded = store.heldImages().size > 0 || list().length > 0;
   if (isNeeded) report(`the images in ${directory} are kept: \`flotilla image rm\` removes them`);
   else await removeTree(directory);
 }

@@ -14,6 +14,12 @@ export interface SharedImages {
 
 const readTimeoutMs = 5_000;
 
+/** Reads the cluster's list of shared images from the API server. */
+export async function readSharedImages(client: ApiClient, stop?: AbortSignal): Promise<readonly SharedImage[]> {
+  const signal = AbortSignal.any([timeoutSignal(readTimeoutMs), ...(stop ? [stop] : [])]);
+  return parseSharedImages((await unlessNotFound(client.resource(configMaps).get(sharedImagesMap, { signal })))?.data);
+}
+
 /** The list is read for each container, so that a reloaded tag takes effect at once. */
 export function createSharedImages(client: ApiClient, servers: SharedImages['servers']): SharedImages {
   /** Serves while the API server does not, so that containers still restart. */
@@ -22,11 +28,8 @@ export function createSharedImages(client: ApiClient, servers: SharedImages['ser
     servers,
     async find(image, pod, stop) {
       const name = formatImageName(parseImageName(image));
-      const signal = AbortSignal.any([stop, timeoutSignal(readTimeoutMs)]);
       try {
-        known = parseSharedImages(
-          (await unlessNotFound(client.resource(configMaps).get(sharedImagesMap, { signal })))?.data,
-        );
+        known = await readSharedImages(client, stop);
       } catch (error) {
         // A registry may have something else under the same name.
         if (known === undefined && !isStatic(pod)) {

@@ -1,6 +1,9 @@
 /**
  * Removes images that no container uses. When the disk is too full, the least recently used go first. An image that was
  * unused for longer than the maximum age is always removed. Uses are known only since the kubelet's start.
+ *
+ * An image that was built or loaded is the user's data, and is never removed while it has a tag: on this node, or in the
+ * cluster's list of shared images.
  */
 import { OperatingError, durationMs, messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import type { EventDraft } from '@flotilla/api-client';
@@ -97,6 +100,8 @@ export interface ImageGcOptions {
   readonly runtime: RuntimeService;
   readonly images: ImageService;
   readonly limits: ImageGcLimits;
+  /** Returns the ids of the images that the cluster shares now. Undefined if it shares none. */
+  readonly sharedImageIds: (() => Promise<readonly string[]>) | undefined;
   /** Records an event about the node. */
   record(event: EventDraft): void;
   readonly clock: Clock;
@@ -107,7 +112,7 @@ const periodMs = 300_000;
 
 export interface ImageGc {
   start(group: TaskGroup): void;
-  /** Removes every unused image regardless of its age, to relieve disk pressure. */
+  /** Removes every image that may be collected, regardless of its age, to relieve disk pressure. */
   removeAllUnused(): Promise<void>;
 }
 
@@ -150,22 +155,28 @@ async function collectOnce(options: ImageGcOptions, known: readonly KnownImage[]
   const nowMs = clock.monotonicMs();
   const used = new Set(containers.map(({ image }) => image.image));
   // An image is also pinned when another node of the machine uses it.
-  const isUsed = new Map(images.map(({ id, pinned }) => [id, pinned || used.has(id)]));
+  const isKept = new Map(images.map(({ id, pinned, isLocal }) => [id, pinned || isLocal === true || used.has(id)]));
   const current = images.map(({ id, size }): KnownImage => {
     const before = known.find((one) => one.id === id);
-    const lastUsedMs = isUsed.get(id) === true ? nowMs : (before?.lastUsedMs ?? nowMs);
+    const lastUsedMs = isKept.get(id) === true ? nowMs : (before?.lastUsedMs ?? nowMs);
     return { id, size, firstSeenMs: before?.firstSeenMs ?? nowMs, lastUsedMs };
   });
-  const unused = current.filter(({ id }) => isUsed.get(id) !== true);
+  const unused = current.filter(({ id }) => isKept.get(id) !== true);
   const [filesystem] = (await service.imageFsInfo()).image_filesystems;
   if (!filesystem) return current;
-  const { ids, missing } = planRemoval(unused, diskUsage(filesystem.fs_id.mountpoint), limits, nowMs);
+  const disk = diskUsage(filesystem.fs_id.mountpoint);
+  // The list is read only if there is something to remove. If it can't be read, nothing is removed.
+  const shared = planRemoval(unused, disk, limits, nowMs).ids.length > 0 ? await options.sharedImageIds?.() : undefined;
+  const removable = unused.filter(({ id }) => shared?.includes(id) !== true);
+  const { ids, missing } = planRemoval(removable, disk, limits, nowMs);
   for (const id of ids) {
+    // Removing images takes a while, and the user may have tagged or loaded this one meanwhile.
+    if ((await service.listImages({})).images.some((one) => one.id === id && one.isLocal === true)) continue;
     logger.info('removing an unused image', { image: id });
     await service.removeImage({ image: { image: id } });
   }
   if (missing > 0) {
-    const message = `Failed to garbage collect required amount of images: ${missing} more bytes need to be freed on the image filesystem`;
+    const message = `Failed to garbage collect required amount of images: ${missing} more bytes need to be freed on the image filesystem. Images that were built or loaded are kept; \`flotilla image rm\` removes them`;
     record({ type: 'Warning', reason: 'FreeDiskSpaceFailed', message });
   }
   return current.filter(({ id }) => !ids.includes(id));

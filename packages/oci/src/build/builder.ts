@@ -166,7 +166,7 @@ async function commit(stage: Stage, { library, tags, cache, progress, clock }: C
   const size = [manifest.config, ...manifest.layers].reduce((sum, blob) => sum + blob.size, 0);
   const names = tags.length > 0 ? tags : [`localhost/untagged@${digest}`];
   for (const name of names) {
-    await store.name({ name, id, manifest: digest, size, createdAtMs: clock.wallMs() });
+    await store.name({ name, id, manifest: digest, size, isPulled: false, createdAtMs: clock.wallMs() });
     progress.log(`naming to ${name}`);
   }
   progress.done();

@@ -7,7 +7,14 @@ import { downloadBlob } from './blob-download.ts';
 import { parseImageConfig } from '../format/image-config.ts';
 import { formatImageName, type ImageName } from '../format/image-name.ts';
 import { NoSpaceError } from '../store/free-space.ts';
-import { blobsOf, storedImage, type ImageRecord, type ImageStore, type StoredImage } from '../store/image-store.ts';
+import {
+  blobsOf,
+  isLocalTag,
+  storedImage,
+  type ImageRecord,
+  type ImageStore,
+  type StoredImage,
+} from '../store/image-store.ts';
 import {
   choosePlatform,
   digestOf,
@@ -68,7 +75,12 @@ export async function pullImage(
     const index = named === digest ? undefined : named;
     const record = { id: image.id, manifest: digest, index, size, createdAtMs: clock.wallMs() };
     const byDigest = { ...request.name, version: { digest: named } };
-    for (const name of [byDigest, request.name]) await store.name({ ...record, name: formatImageName(name) });
+    // The local registry serves this very store, so a tag that is pulled from there must stay local.
+    const known = store.list().filter(({ id }) => id === image.id);
+    for (const name of [byDigest, request.name].map(formatImageName)) {
+      const isPulled = !known.some((one) => one.name === name && isLocalTag(one, known));
+      await store.name({ ...record, name, isPulled });
+    }
     return { ...record, name: formatImageName(request.name) };
   } catch (error) {
     if (!(error instanceof NoSpaceError)) throw error;

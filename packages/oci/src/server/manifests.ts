@@ -51,7 +51,7 @@ export async function putManifest(storage: RegistryStorage, name: ImageName, byt
   uploads.hold(digest);
   await store.writeBlob(bytes);
   for (const one of new Set([{ ...name, version: { digest } }, name].map(formatImageName)))
-    await store.name({ ...image, name: one, createdAtMs: clock.wallMs() });
+    await store.name({ ...image, name: one, isPulled: false, createdAtMs: clock.wallMs() });
   for (const blob of [digest, ...('config' in manifest ? blobsOf(manifest) : [])]) uploads.release(blob);
   return digest;
 }

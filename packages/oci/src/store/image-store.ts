@@ -35,6 +35,8 @@ export interface ImageRecord {
   readonly size: number;
   /** Milliseconds since the epoch. */
   readonly createdAtMs: number;
+  /** Whether the name came from a registry. Absent in the records of earlier versions: see `isLocalTag`. */
+  readonly isPulled?: boolean | undefined;
 }
 
 /** Content of the file `layerSummary`, which lies beside an unpacked layer's files. */
@@ -207,6 +209,20 @@ export function openImageStore(directory: string): ImageStore {
     usedBytes: () => bytesOf(candidates()),
     sweep,
   };
+}
+
+/**
+ * Whether a name is a tag that was built, loaded, tagged or pushed here, so that a pull can't bring it back.
+ * @param records all names of the same image
+ */
+export function isLocalTag(record: ImageRecord, records: readonly ImageRecord[]): boolean {
+  const { name, isPulled, createdAtMs } = record;
+  if (name.includes('@')) return false;
+  if (isPulled !== undefined) return !isPulled;
+  // Older versions did not mark their pulls, but a pull wrote a second name with the digest. So did a push to the local registry.
+  const digestPrefix = `${name.slice(0, name.lastIndexOf(':'))}@`;
+  const hasDigestName = records.some((one) => one.name.startsWith(digestPrefix) && one.createdAtMs === createdAtMs);
+  return !hasDigestName || /^(localhost|127\.0\.0\.1):/.test(name);
 }
 
 export function blobsOf({ config, layers }: Manifest): readonly string[] {

@@ -1,6 +1,6 @@
 /** CRI's ImageService of containerd. */
 import { OperatingError, codeOf, isRecord, messageOf, remoteAddressesOf, unlessAborted } from '@flotilla/base';
-import type { ImageService } from '@flotilla/cri';
+import type { Image, ImageService } from '@flotilla/cri';
 import { type RegistrySettings, loopbackRemedy, parseImageName } from '@flotilla/oci';
 import { type CriClient, failed, failure } from './cri-client.ts';
 import { readDockerSettings } from './ctr.ts';
@@ -12,8 +12,9 @@ export function createImageService(client: CriClient, endpoint: string, registri
     async listImages({ filter }) {
       const answer = await failed(images.ListImages(filter ? { filter } : {}), 'IMAGE_LIST_FAILED');
       const pause = await failed(sandboxImageId(client), 'IMAGE_LIST_FAILED');
+      const all = answer.images.map(imageFromWire);
       return {
-        images: answer.images.map(imageFromWire).map((one) => (one.id === pause ? { ...one, pinned: true } : one)),
+        images: all.map((one) => ({ ...one, pinned: one.pinned || one.id === pause, isLocal: hasLocalTag(one) })),
       };
     },
     async imageStatus({ image, verbose }) {
@@ -40,6 +41,11 @@ export function createImageService(client: CriClient, endpoint: string, registri
       return { image_filesystems: filesystems.map(filesystemFromWire) };
     },
   };
+}
+
+/** A pull through CRI also names an image by its digest. `ctr images import` and builders give it only a tag. */
+function hasLocalTag({ repo_tags: tags, repo_digests: digests }: Image): boolean {
+  return tags.some((tag) => !digests.some((name) => name.startsWith(`${tag.slice(0, tag.lastIndexOf(':'))}@`)));
 }
 
 /** containerd 1.x names its pause image in its configuration, but does not always pin it. Without that image no pod starts. */

@@ -36,7 +36,10 @@ export function withImageImport(images: ImageService, options: ImageImportOption
     const library = openImageLibrary({ directory, clock });
     try {
       const id = await library.pull(name, { shared, signal });
-      await runImport(writeArchive(library.store, [{ name, digest: shared.digest }]), endpoint);
+      // The second name marks the image as pulled, so that the kubelet may collect it once the cluster no longer shares it.
+      const byDigest = formatImageName({ ...parseImageName(name), version: { digest: shared.digest } });
+      const names = [...new Set([name, byDigest])].map((one) => ({ name: one, digest: shared.digest }));
+      await runImport(writeArchive(library.store, names), endpoint);
       for (let polls = 0; (await idOf(name)) !== id; polls += 1) {
         if (polls === maxPolls)
           throw new OperatingError('IMAGE_PULL_FAILED', 'containerd does not list the imported image');
