@@ -6,6 +6,7 @@ import {
   events,
   horizontalPodAutoscalers,
   namespaces,
+  persistentVolumeClaims,
   secrets,
   serviceUnavailable,
 } from '@flotilla/api';
@@ -189,6 +190,17 @@ t.test('pruning spares what is shared, adopted or a Namespace, and waits for an 
     [await names(b), (await parent.resource(descriptions).list()).items, (await parent.resource(bases).list()).items],
     [[], [], []],
   );
+});
+
+t.test('a claim stays in a child from which its Subscription is withdrawn', async (t) => {
+  const { subscribe, unsubscribe, children } = await startFleet(t);
+  const metadata = { namespace: 'shop', name: 'data' };
+  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+  const template = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec };
+  await subscribe([template]);
+  await unsubscribe();
+  const claim = await children[0].get(persistentVolumeClaims, metadata);
+  t.ok(claim !== undefined && claim.metadata.deletionTimestamp === undefined);
 });
 
 t.test('leaving removes no work unless asked', async (t) => {

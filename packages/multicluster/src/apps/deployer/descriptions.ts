@@ -28,10 +28,21 @@ const driftDelayMs = 500;
 /** For capacity, and for the removal of an autoscaler. */
 const pollMs = 15_000;
 
-/** Deleting a Namespace or a definition would delete the objects of others with it. Controllers copy labels to their dependents. */
+/**
+ * Deleting a Namespace or a definition would delete the objects of others with it. Claims and volumes hold users' data, and a
+ * scheduler's decision or a changed label is enough to withdraw them.
+ */
+const keptKinds = [
+  '/Namespace',
+  'apiextensions.k8s.io/CustomResourceDefinition',
+  '/PersistentVolumeClaim',
+  '/PersistentVolume',
+];
+
+/** The label alone does not show that the agent has created an object: controllers copy labels to their dependents. */
 export function isRemovable(live: KubeObject): boolean {
-  const holdsOthers = ['/Namespace', 'apiextensions.k8s.io/CustomResourceDefinition'].includes(groupKindOf(live));
-  return !holdsOthers && live.metadata.labels?.[managedLabel] === 'created' && isApplied(live);
+  const isKept = keptKinds.includes(groupKindOf(live));
+  return !isKept && live.metadata.labels?.[managedLabel] === 'created' && isApplied(live);
 }
 
 const isApplied = ({ metadata }: KubeObject): boolean =>
