@@ -52,7 +52,7 @@ export function mountOf(path: string): MachineMount | undefined {
 
 /** Detaches the mounts at and below a directory, so that nothing is deleted through them. @throws OperatingError `UNMOUNT_FAILED` */
 export async function unmountBelow(directory: string): Promise<void> {
-  if (!existsSync(directory)) return;
+  if (!existsSync(directory) || !existsSync('/proc/self/mountinfo')) return;
   const real = realpathSync(directory);
   const last = (): MachineMount | undefined => machineMounts().findLast(({ point }) => isBelow(point, real));
   // One unmount may propagate to others, so the table is read again each time.

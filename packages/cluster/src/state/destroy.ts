@@ -1,6 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs';
 import type { Clock } from '@flotilla/base';
-import { removeMemoryDirectoriesBelow, removeTree } from '@flotilla/linux';
+import { removeMemoryDirectoriesBelow, removeTree, unmountBelow } from '@flotilla/linux';
 import { endKeptNamespaces } from '@flotilla/runtime';
 import { isCopy } from './origin.ts';
 import type { StateDirectory } from './state-directory.ts';
@@ -9,6 +9,8 @@ import type { StateDirectory } from './state-directory.ts';
 export async function destroyState(state: StateDirectory, clock: Clock): Promise<void> {
   if (existsSync(state.keptNamespaces) && !isCopy(state)) await endKeptNamespaces(state.keptNamespaces, clock);
   await removeMemoryDirectoriesBelow(state.root);
+  // A kubelet that was killed has left its CSI volumes mounted, and their data is not the cluster's.
+  await unmountBelow(state.node(''));
   // The directory may be a symlink to another disk.
   await removeTree(realpathSync(state.root));
   await removeTree(state.root);

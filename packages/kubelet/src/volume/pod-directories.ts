@@ -4,7 +4,7 @@
  */
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { openMemoryDirectory, removeTree } from '@flotilla/linux';
+import { isRootOfMachine, openMemoryDirectory, removeTree, unmountBelow } from '@flotilla/linux';
 
 export interface PodDirectories {
   /** The path of a volume on disk. */
@@ -24,6 +24,12 @@ export interface PodDirectoriesOptions {
   readonly onDisk: string;
   /** Containers of other users reach their volumes by the machine's paths: every user may then pass, but not list. */
   readonly isPassable: boolean;
+}
+
+/** With Bidirectional propagation, a container may have mounted somebody's data inside an emptyDir. Only root's pods can. */
+async function removePodFiles(directory: string): Promise<void> {
+  if (isRootOfMachine()) await unmountBelow(directory);
+  await removeTree(directory);
 }
 
 export function openPodDirectories({ onDisk, isPassable }: PodDirectoriesOptions): PodDirectories {
@@ -51,11 +57,11 @@ export function openPodDirectories({ onDisk, isPassable }: PodDirectoriesOptions
     uids: () => [...new Set([...(memory?.entries().keys() ?? []), ...(existsSync(onDisk) ? readdirSync(onDisk) : [])])],
     async remove(uid) {
       const inMemory = memory?.entries().get(uid);
-      if (inMemory !== undefined) await removeTree(inMemory);
-      await removeTree(join(onDisk, uid));
+      if (inMemory !== undefined) await removePodFiles(inMemory);
+      await removePodFiles(join(onDisk, uid));
     },
     async freeMemory() {
-      for (const path of memory?.entries().values() ?? []) await removeTree(path);
+      for (const path of memory?.entries().values() ?? []) await removePodFiles(path);
       memory?.removeIfEmpty();
     },
   };
