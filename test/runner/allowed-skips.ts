@@ -49,6 +49,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
       'machine-access.long.test.ts',
       'machines/backups.long.test.ts',
       'machines/cluster.test.ts',
+      'machines/shutdown.long.test.ts',
       'machines/volumes.long.test.ts',
       'multicluster/fleet.long.test.ts',
       'multicluster/hostile.test.ts',

@@ -1,4 +1,4 @@
-/** `flotilla init`, `join`, `resume`, `leave` and `node remove`. */
+/** `flotilla init`, `join`, `resume`, `stop-pods`, `leave` and `node remove`. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
@@ -7,6 +7,7 @@ import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@f
 import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { ownCommand, pathWord } from '../terminal/hints.ts';
+import { type TimeoutFlag, createPodWait } from '../terminal/pod-wait.ts';
 import { type ClusterChoice, chooseKubeconfig, chooseMachine, stateOfKubeconfig } from './choose-cluster.ts';
 import type { ProgramContext } from './context.ts';
 
@@ -145,6 +146,12 @@ export function resume(flags: StateFlags, program: ProgramContext): Promise<void
   return runMachine(machineContext(flags, program));
 }
 
+export async function stopPods(flags: StateFlags & TimeoutFlag, program: ProgramContext): Promise<void> {
+  const { stopMachinePods } = await load();
+  await stopMachinePods(machineContext(flags, program).state, createPodWait(flags, program));
+  program.screen.write("This machine's pods have stopped. They start again when Flotilla starts or restarts.\n");
+}
+
 /** The warning is shown with `--yes` too. */
 function confirmation({ yes = false }: LeaveFlags, question: string): (warning: string) => Promise<void> {
   return async (warning) => {
@@ -156,11 +163,12 @@ function confirmation({ yes = false }: LeaveFlags, question: string): (warning: 
   };
 }
 
-export async function leave(flags: LeaveFlags, program: ProgramContext): Promise<void> {
+export async function leave(flags: LeaveFlags & TimeoutFlag, program: ProgramContext): Promise<void> {
   const { leaveCluster } = await load();
   await leaveCluster(machineContext(flags, program), {
     force: flags.force ?? false,
     confirm: confirmation(flags, 'Leave the cluster anyway?'),
+    createPodWait: () => createPodWait(flags, program),
   });
   program.screen.write('This machine has left its cluster.\n');
 }

@@ -1,8 +1,9 @@
-/** The flags of `flotilla init`, `join`, `resume` and `leave`. */
+/** The flags of `flotilla init`, `join`, `resume`, `stop-pods` and `leave`. */
 import { defaultMachineState } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
 import type { InitFlags, LeaveFlags, SetUpFlags, StateFlags } from '../commands/machine.ts';
 import type { ProgramContext } from '../commands/context.ts';
+import { type TimeoutFlag, withPodTimeout } from '../terminal/pod-wait.ts';
 
 const load = () => import('../commands/machine.ts');
 
@@ -22,14 +23,17 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
   withMachineState(program.command('resume'))
     .description('run a machine that has been set up, until stopped; the systemd unit runs this')
     .action(async (flags: StateFlags) => (await load()).resume(flags, context));
-  withMachineState(program.command('leave'))
+  withPodTimeout(withMachineState(program.command('stop-pods')))
+    .description("stop this machine's pods gracefully, until Flotilla starts again; systemd runs this at a shutdown")
+    .action(async (flags: StateFlags & TimeoutFlag) => (await load()).stopPods(flags, context));
+  withPodTimeout(withMachineState(program.command('leave')))
     .description('drain this machine, remove it from its cluster, and clean it; the files of its volumes are kept')
     .option(
       '--force',
       'skip the drain, and clean the machine even if it is the last server or the cluster is unreachable',
     )
     .option('-y, --yes', 'do not ask before stranding the claims whose data is on this machine')
-    .action(async (flags: LeaveFlags) => (await load()).leave(flags, context));
+    .action(async (flags: LeaveFlags & TimeoutFlag) => (await load()).leave(flags, context));
 }
 
 export function withMachineState(command: Command): Command {

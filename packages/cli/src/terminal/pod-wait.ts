@@ -41,5 +41,6 @@ export function createPodWait(
   const limits = timeout === undefined ? [] : [timeout === 0 ? AbortSignal.abort() : timeoutSignal(timeout)];
   context.signal.addEventListener('abort', () => report('still stopping; press Ctrl-C again to kill the pods'));
   const kill = AbortSignal.any([context.claimSecondInterrupt(), ...limits]);
-  return { clock: systemClock, report, kill, killHint: 'press Ctrl-C twice to kill them now' };
+  const killHint = context.screen.isTerminal ? 'press Ctrl-C twice to kill them now' : undefined;
+  return { clock: systemClock, report, kill, killHint };
 }

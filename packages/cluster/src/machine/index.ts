@@ -8,4 +8,5 @@ export type { MachineFlags, MachineRequest } from './request.ts';
 export { foregroundService, systemdService } from './service.ts';
 export { setUpMachine } from './set-up.ts';
 export type { SetUpOptions, SetUpResult } from './set-up.ts';
+export { stopMachinePods } from './stop-pods.ts';
 export { listSharedImages, shareImages, unshareImages } from './shared-images.ts';

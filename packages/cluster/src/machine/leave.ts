@@ -5,6 +5,7 @@ import { OperatingError, codeOf, endAll, messageOf, timeoutSignal } from '@floti
 import type { Member } from '@flotilla/etcd-client';
 import { checkRemoval, listMembers, removeLearner, removeMember } from '../components/host/membership/members.ts';
 import { nodeCertificateFile } from '../components/host/node-credential.ts';
+import type { PodWait } from '../node/pod-shutdown.ts';
 import { certificateFiles } from '../pki/cluster-certificates.ts';
 import { type MachineRecord, readMachineRecord } from '../state/machine-record.ts';
 import { readRunning } from '../state/running-file.ts';
@@ -19,6 +20,7 @@ import { ownMember } from './host-spec.ts';
 import { emptyDatastore } from './init.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
 import { stopMachine } from './service.ts';
+import { stopMachinePods } from './stop-pods.ts';
 
 export const serverLabel = 'node-role.kubernetes.io/control-plane';
 
@@ -29,13 +31,19 @@ export interface LeaveOptions {
   readonly force: boolean;
   /** Called before anything changes, if the machine has the data of claims. */
   readonly confirm: Confirm;
+  /** Called when the wait for the pods that no drain has removed begins. */
+  readonly createPodWait: () => PodWait;
 }
 
 /**
- * Drains the node, removes the machine from its cluster, and cleans it. The files of its volumes are kept.
+ * Drains the node, stops the remaining pods within their grace periods, removes the machine from its cluster, and cleans it.
+ * The files of its volumes are kept.
  * @throws OperatingError `NOT_CONFIRMED`, `CLUSTER_UNREACHABLE`, `LAST_SERVER`, `REMOVAL_UNSAFE`, `NOT_READY`; the machine then stays
  */
-export async function leaveCluster(context: MachineContext, { force, confirm }: LeaveOptions): Promise<void> {
+export async function leaveCluster(
+  context: MachineContext,
+  { force, confirm, createPodWait }: LeaveOptions,
+): Promise<void> {
   const { state, report } = context;
   refuse(privilegeProblems());
   const record = requireRecord(state);
@@ -44,6 +52,12 @@ export async function leaveCluster(context: MachineContext, { force, confirm }: 
     const left = await undoSetUp(context);
     return left === undefined ? undefined : report(left);
   }
+  let stopping: Promise<void> | undefined;
+  // A broken runtime must not keep a machine in its cluster.
+  const stopPods = (): Promise<void> =>
+    (stopping ??= stopMachinePods(state, createPodWait()).catch((error: unknown) =>
+      report(`the remaining pods can't be stopped gracefully: ${messageOf(error)}`),
+    ));
   let hasAsked = false;
   const askAbout = async (claims: readonly string[]): Promise<void> => {
     if (!hasAsked) await confirmStranding(confirm, record.nodeName, claims);
@@ -51,13 +65,14 @@ export async function leaveCluster(context: MachineContext, { force, confirm }: 
   };
   try {
     const leave = (await hasIdentity(record, context)) ? withdraw : withdrawMember;
-    await withClients(context, record, (clients) => leave(clients, { record, force, askAbout }, context));
+    await withClients(context, record, (clients) => leave(clients, { record, force, askAbout, stopPods }, context));
   } catch (error) {
     context.signal.throwIfAborted();
     if (!force || codeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error);
     await askAbout(claimsOnDisk(state.volumes));
     report(notToldText(record, error));
   }
+  await stopPods();
   await stopMachine(context);
   await cleanMachine(context, record);
 }
@@ -95,11 +110,13 @@ interface Leaving {
   readonly force: boolean;
   /** Lets the user confirm that these claims are stranded. */
   askAbout(claims: readonly string[]): Promise<void>;
+  /** Stops the pods that no drain has removed, such as those of DaemonSets. Idempotent. */
+  readonly stopPods: () => Promise<void>;
 }
 
 async function withdraw(
   { api, store }: ClusterClients,
-  { record, force, askAbout }: Leaving,
+  { record, force, askAbout, stopPods }: Leaving,
   context: MachineContext,
 ): Promise<void> {
   const { state, signal, report } = context;
@@ -114,6 +131,7 @@ async function withdraw(
   if (store) await checkRemoval(store, nodeName);
   await askAbout(await claimsOnNode({ api, signal }, nodeName));
   if (!force && readRunning(state.running)) await drainNode(api, nodeName, context);
+  await stopPods();
   // The member must run until then: its own vote may be needed.
   if (store && (await removeMember(store, nodeName))) report('left the store');
   await stopMachine(context);

@@ -1,14 +1,14 @@
 /** The two ways to keep a host's supervisor running: in this process, or as a systemd unit. */
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { codeOf, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { hasSystemd, systemctl, toolEnvironment, unitArgument, unitString } from '@flotilla/linux';
-import { packageFiles } from '../package-files.ts';
+import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
 import { processIdentity } from '../state/process-identity.ts';
 import { readRunning } from '../state/running-file.ts';
-import { type StateDirectory, replaceFile } from '../state/state-directory.ts';
+import { replaceFile } from '../state/state-directory.ts';
 import { type MachineContext, waitUntil } from './context.ts';
 import { refuseIfRunning, runMachine } from './supervisor.ts';
+import { hasUnit, removeUnits, unitFile, unitName, unitText } from './systemd-units.ts';
 
 export interface MachineService {
   /** Problems that would keep it from starting, a sentence each. */
@@ -45,9 +45,6 @@ export function foregroundService(context: MachineContext): MachineService {
   };
 }
 
-const unitName = 'flotilla.service';
-const unitFile = `/etc/systemd/system/${unitName}`;
-
 export function systemdService(context: MachineContext): MachineService {
   const { state, report } = context;
   return {
@@ -76,13 +73,9 @@ export function systemdService(context: MachineContext): MachineService {
   };
 }
 
-/** Stops the supervisor of a state directory, however it was started, and removes its unit. */
+/** Stops the supervisor of a state directory, however it was started, and removes its units. */
 export async function stopMachine({ state, clock }: Pick<MachineContext, 'state' | 'clock'>): Promise<void> {
-  if (hasUnit(state)) {
-    await systemctl('disable', ...(hasSystemd() ? ['--now'] : []), unitName);
-    rmSync(unitFile);
-    if (hasSystemd()) await systemctl('daemon-reload');
-  }
+  if (hasUnit(state)) await removeUnits();
   const running = readRunning(state.running);
   if (!running) return;
   const { pid, identity } = running;
@@ -94,35 +87,4 @@ export async function stopMachine({ state, clock }: Pick<MachineContext, 'state'
   const stillRuns = () =>
     Promise.resolve(processIdentity(pid) === identity ? `the supervisor (process ${pid}) has not stopped` : undefined);
   await waitUntil({ clock, signal: new AbortController().signal }, stillRuns);
-}
-
-function hasUnit({ root }: StateDirectory): boolean {
-  return existsSync(unitFile) && readFileSync(unitFile, 'utf8').includes(` --state-dir ${unitArgument(root)}\n`);
-}
-
-function unitText({ root }: Pick<StateDirectory, 'root'>): string {
-  return `# Written by \`flotilla init\` or \`flotilla join\`. Change it with \`systemctl edit flotilla\`.
-[Unit]
-Description=Flotilla
-Wants=network-online.target
-After=network-online.target containerd.service
-RequiresMountsFor=${unitString(root)}
-StartLimitIntervalSec=0
-
-[Service]
-Type=exec
-SyslogIdentifier=flotilla
-EnvironmentFile=-/etc/default/flotilla
-ExecStart=${unitString(process.execPath)} ${unitArgument(packageFiles.command)} resume --state-dir ${unitArgument(root)}
-Restart=always
-RestartSec=1
-# The supervisor stops its own processes in order. Pods are in a cgroup beside the unit's, and keep running.
-KillMode=mixed
-Delegate=yes
-TasksMax=infinity
-LimitNOFILE=1048576
-
-[Install]
-WantedBy=multi-user.target
-`;
 }

@@ -16,6 +16,7 @@ import { type StateDirectory, prepareStateDirectory, replaceFile } from '../stat
 import { presentAddress } from './addresses.ts';
 import { type MachineContext, requireRecord } from './context.ts';
 import { hostSpec, isMemberRemoved, resumedCluster } from './host-spec.ts';
+import { startShutdownUnit } from './systemd-units.ts';
 
 export type { MachineContext };
 
@@ -31,12 +32,16 @@ export function refuseIfRunning(state: StateDirectory): void {
 /** Runs until the signal is aborted. Pods keep running. @throws OperatingError for a problem that a restart won't fix */
 export async function runMachine(context: MachineContext): Promise<void> {
   const { state, signal } = context;
-  requireRecord(state);
+  const firstRecord = requireRecord(state);
   refuseIfRunning(state);
   prepareStateDirectory(state);
   markAsOriginal(state);
   const fd = openSync(state.log('supervisor'), 'a', 0o600);
   const logger = createLogger({ component: 'supervisor', level: 'info', fd });
+  // The node must start even if this fails, for example on a full disk.
+  await startShutdownUnit(state, firstRecord).catch((error: unknown) =>
+    context.report(`a reboot may kill the pods without their grace periods: ${messageOf(error)}`),
+  );
   try {
     while (!signal.aborted) {
       const record = await followAddress(context);

@@ -1,8 +1,9 @@
 /** Creates the runtime that `--runtime` names. */
 import { join } from 'node:path';
-import { OperatingError, type Logger, systemClock } from '@flotilla/base';
-import type { Metrics } from '@flotilla/base/metrics';
+import { OperatingError, type Logger, isRecord, systemClock } from '@flotilla/base';
+import { Metrics } from '@flotilla/base/metrics';
 import type { NodeRuntime } from '@flotilla/cri';
+import { readJson } from '@flotilla/linux';
 import type { NetworkChoice, NodeIpv6 } from '@flotilla/network';
 import type { RegistrySettings } from '@flotilla/oci';
 import {
@@ -13,6 +14,7 @@ import {
   openSandboxRuntime,
   openStandaloneSandbox,
 } from '@flotilla/runtime';
+import { replaceFile } from '../../state/state-directory.ts';
 
 export interface RuntimeChoice {
   /** `process`, `sandbox` or `containerd`. */
@@ -27,7 +29,7 @@ export interface RuntimeChoice {
   readonly podCidr: string | undefined;
   /** Present in a dual-stack cluster. */
   readonly ipv6: NodeIpv6 | undefined;
-  readonly network: NetworkChoice;
+  readonly network: Pick<NetworkChoice, 'usesMachine' | 'cni'>;
   /** `Infinity` for no limit. */
   readonly podMaxPids: number;
   /** Kills the pods if this process is killed. Has no effect on containerd, or with `namespacesPid`. */
@@ -105,6 +107,30 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
   }
   const network = { hasMachineNetwork: usesMachine, podCidr, ...(usesMachine && { nodeAddress, cni }) };
   return openStandaloneSandbox({ ...common, ...more, ...network, endsWhenKilled: choice.endsWhenKilled });
+}
+
+/** The options that decide which pods a runtime adopts. The others matter only for starting pods. */
+type RecordedChoice = Omit<RuntimeChoice, 'metrics' | 'logger' | 'registries' | 'podMaxPids'>;
+
+const choiceFileIn = (rootDirectory: string): string => join(rootDirectory, 'runtime-options.json');
+
+/** Records the options of an open runtime, for `reopenRuntime`. */
+export function recordRuntimeChoice(choice: RuntimeChoice): void {
+  const { usesMachine, cni } = choice.network;
+  const omitted = { metrics: undefined, logger: undefined, registries: undefined, podMaxPids: undefined };
+  const recorded: RecordedChoice = { ...choice, ...omitted, network: { usesMachine, cni } };
+  replaceFile(choiceFileIn(choice.rootDirectory), JSON.stringify(recorded));
+}
+
+/**
+ * Opens the runtime of a kubelet that does not run, in order to stop the pods that it has left running.
+ * @returns undefined if no kubelet has recorded its runtime in the directory
+ * @throws what `openRuntime` throws
+ */
+export async function reopenRuntime(rootDirectory: string, logger: Logger): Promise<NodeRuntime | undefined> {
+  const recorded = readJson(choiceFileIn(rootDirectory), (value): value is RecordedChoice => isRecord(value));
+  const rest = { rootDirectory, metrics: new Metrics(), logger, registries: undefined, podMaxPids: Infinity };
+  return recorded && (await openRuntime({ ...recorded, ...rest }));
 }
 
 /**

@@ -37,7 +37,7 @@ import { type Daemon, logLevelOf } from '../component.ts';
 import { readImageServers } from '../host/image-servers.ts';
 import { selfSignedCertificate } from '../self-signed.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
-import { defaultSandboxCidr, openRuntime } from './kubelet-runtime.ts';
+import { type RuntimeChoice, defaultSandboxCidr, openRuntime, recordRuntimeChoice } from './kubelet-runtime.ts';
 import { openNodeClient } from './kubelet-client.ts';
 import { serveShutdown } from './kubelet-shutdown.ts';
 
@@ -82,7 +82,7 @@ export const kubelet: Daemon<typeof table> = {
         podCidr = sandbox && !network.cni ? defaultSandboxCidr : undefined,
         ipv6,
       } = familiesOf(flags['node-ip'], givenCidr);
-      const runtime = await openRuntime({
+      const choice: RuntimeChoice = {
         name: flags.runtime,
         metrics,
         endpoint: flags['container-runtime-endpoint'],
@@ -103,7 +103,8 @@ export const kubelet: Daemon<typeof table> = {
         registries: readRegistrySettings(flags.registries, { allowsLocalhost: flags['allow-localhost-registries'] }),
         registryProxy: flags['registry-proxy'],
         logger: log,
-      });
+      };
+      const runtime = await openRuntime(choice);
       const running = await startKubelet({
         nodeName,
         clusterId,
@@ -148,6 +149,7 @@ export const kubelet: Daemon<typeof table> = {
       }).catch((error: unknown) => endAfter(error, [() => runtime.close()]));
       const endings: EndStep[] = [() => running.close(), () => runtime.close()];
       try {
+        if (!stopPodsOnClose) recordRuntimeChoice(choice);
         const shutdown = await serveShutdown({ directory: flags['root-dir'], stopper: running, clock, logger: log });
         endings.unshift(shutdown.close);
         const closeHealthz = await openHealthz(flags);
