@@ -3,7 +3,7 @@
  * period. The pods' objects are not changed, so the next kubelet starts the same pods again.
  */
 import type { Pod } from '@flotilla/api';
-import { type Clock, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, sleep } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { ContainerStops } from '../container/container-stops.ts';
 import { identityOf } from '../pod/pod-identity.ts';
@@ -51,6 +51,8 @@ export interface StopAllPodsOptions {
 
 /** The runtime enforces each grace period. This margin only ends the wait for a runtime that does not answer. */
 const runtimeMarginSeconds = 10;
+/** A machine's shutdown waits for the sandboxes, so a runtime that hangs must not hold it up for ever. */
+const teardownTimeoutSeconds = 60;
 const killedExitCode = 137;
 
 /** Lists the pods that have a running container, with their specs as far as `specs` has them. */
@@ -67,15 +69,29 @@ export async function listRunningPods(runtime: RuntimeService, specs: readonly P
   });
 }
 
-/** Stops every sandbox of the runtime. Critical pods, such as a CSI driver, stop last because the others may need them. */
+/**
+ * Stops every sandbox of the runtime. Critical pods, such as a CSI driver, stop last because the others may need them.
+ * @throws OperatingError `RUNTIME_FAILED` if the runtime hangs, and what the runtime throws
+ */
 export async function stopAllPods(specs: readonly Pod[], options: StopAllPodsOptions): Promise<void> {
   const { runtime } = options;
   const running = await listRunningPods(runtime, specs);
   const critical = running.filter(({ pod }) => (pod?.spec.priority ?? 0) >= systemCriticalPriority);
   const ordinary = running.filter((one) => !critical.includes(one));
   for (const group of [ordinary, critical]) if (!options.kill.aborted) await terminateTogether(group, options);
+  await stopSandboxes(options);
+}
+
+async function stopSandboxes({ runtime, clock }: StopAllPodsOptions): Promise<void> {
   const { items } = await runtime.listPodSandbox({});
-  await Promise.all(items.map(({ id }) => stopSandbox(runtime, id, 0)));
+  const done = new AbortController();
+  const stopped = Promise.all(items.map(({ id }) => stopSandbox(runtime, id, 0))).finally(() => done.abort());
+  await Promise.race([stopped, sleep(clock, teardownTimeoutSeconds * 1000, done.signal)]);
+  if (done.signal.aborted) return void (await stopped);
+  throw new OperatingError(
+    'RUNTIME_FAILED',
+    `the runtime has not stopped the pods' sandboxes after ${teardownTimeoutSeconds} s`,
+  );
 }
 
 async function terminateTogether(group: readonly PodInRuntime[], options: StopAllPodsOptions): Promise<void> {

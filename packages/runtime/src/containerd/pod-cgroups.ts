@@ -52,6 +52,9 @@ export const systemdDriver: CgroupDriver = {
     if (properties.length > 0) await systemctl('set-property', '--runtime', sliceOf(pod), ...properties);
   },
   async remove(pod) {
+    // During a shutdown systemd stops the slice only after Flotilla has stopped the pods, so waiting for that would never end.
+    const isShuttingDown = (await systemctl('show', '--value', '--property=SystemState')) === 'stopping';
+    if (isShuttingDown) return;
     await systemctl('stop', sliceOf(pod));
     // `systemctl revert` would reload all units.
     rmSync(`/run/systemd/system.control/${sliceOf(pod)}.d`, { recursive: true, force: true });
