@@ -23,10 +23,10 @@ export async function testData(t: Test, cluster: Cluster): Promise<void> {
   await t.test('PostgreSQL', (t) => testPostgres(t, cluster));
 }
 
-/** Returns the paths of the files with this name anywhere in the cluster's home, which also holds its state. */
-function findFiles({ directory }: Cluster, name: string): string {
+/** Returns the paths of the files with this name anywhere in the cluster's state directory. */
+function findFiles({ state }: Cluster, name: string): string {
   const script = 'find "$1" -name "$2" 2>/dev/null; true';
-  return execFileSync('sh', ['-c', script, 'sh', directory, name], { encoding: 'utf8' });
+  return execFileSync('sh', ['-c', script, 'sh', state, name], { encoding: 'utf8' });
 }
 
 async function testRedis(t: Test, cluster: Cluster): Promise<void> {
