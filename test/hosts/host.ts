@@ -1,6 +1,6 @@
 /** A test host: network, mount, UTS, IPC, PID and cgroup namespaces, and a disk that outlives a loss of power. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { assert } from '@flotilla/base';
 import type { ProgramResult } from '@flotilla/base/child-process';
@@ -36,6 +36,8 @@ export interface Host extends Commands {
   powerOff(): Promise<void>;
   /** Boots with the same disk and address. Starts no program. */
   powerOn(): Promise<void>;
+  /** Gives a host that is off a new, empty disk, and with it a new machine id. Its name and address stay. */
+  replaceDisk(): Promise<void>;
   /** Freezes all processes and cuts the cable, as the pause of a virtual machine does. */
   pause(): Promise<Heal>;
   fillDisk(): Promise<Heal>;
@@ -127,6 +129,11 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
       );
       const loopDevices = () => outside.sh('losetup --associated "$1"', join(directory, 'disk.img'));
       await until(`the disk of ${name} is released`, async () => (await loopDevices()) === '');
+    },
+    async replaceDisk() {
+      assert(running === undefined, `host ${name} is off`);
+      for (const part of ['bin', 'disk', 'disk.img']) rmSync(join(directory, part), { recursive: true });
+      await makeDisk(place, router, options);
     },
     async pause() {
       await setCable('cut');
