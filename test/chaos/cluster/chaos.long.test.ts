@@ -1,12 +1,12 @@
 /** `make chaos-cluster` as a test. The small size has three rounds with the default runtime. */
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { hostsMissing } from '../../hosts/hosts.ts';
+import { lostRows } from './database.ts';
 import { runtimes } from './fleet.ts';
 import { deposedWrites, lostWrites } from './history.ts';
 import { duplicates } from './instances.ts';
 import { faultKinds, kindOf, planOf } from './plan.ts';
-import { runRounds } from './rounds.ts';
+import { chaosMissing, runRounds } from './rounds.ts';
 
 void t.test('a write that is missing, and a revision that is given twice, are found', (t) => {
   const write = (key: string, revision: number) => ({ configMap: 'm', key, revision, atMs: 0 });
@@ -22,6 +22,13 @@ void t.test('a write after the election of a successor is found', (t) => {
   t.match(deposedWrites([{ fence: 3, electedRevision: 3, atMs: 0, lastWrite: 21 }, successor]), [
     /leader 3 wrote at 21/,
   ]);
+  t.end();
+});
+
+void t.test('a committed row that is missing is found, unless it came after the backup of a destroyed disk', (t) => {
+  const [stored, mayBeLost] = [new Set(['a', 'unacknowledged']), new Set(['c'])];
+  t.same(lostRows(['a', 'c'], { stored, mayBeLost }), []);
+  t.same(lostRows(['a', 'b', 'c'], { stored, mayBeLost }), ['row 2 of 3 (b) is missing']);
   t.end();
 });
 
@@ -42,11 +49,15 @@ void t.test('a pod that runs twice is found', (t) => {
   t.end();
 });
 
-const rounds = sized({ small: 2, full: 50 });
+/** The small size has two outages, and the move of a volume. */
+const seedsByRuntime = sized({
+  small: [[seed, seed + 1, faultKinds.indexOf('move')]],
+  full: runtimes.map((_, index) => Array.from({ length: 50 }, (_, round) => seed + 50 * index + round)),
+});
 
-for (const [index, runtime] of runtimes.slice(0, sized({ small: 1, full: 2 })).entries()) {
-  void t.test(`${rounds} rounds hold with the ${runtime} runtime`, { skip: hostsMissing() }, async (t) => {
-    const seeds = Array.from({ length: rounds }, (_, round) => seed + rounds * index + round);
+for (const [index, runtime] of runtimes.slice(0, seedsByRuntime.length).entries()) {
+  const seeds = seedsByRuntime[index] ?? [];
+  void t.test(`${seeds.length} rounds hold with the ${runtime} runtime`, { skip: chaosMissing() }, async (t) => {
     await runRounds({ seeds, runtime, onRound: (summary, failure) => void t.same(failure, [], summary) });
   });
 }

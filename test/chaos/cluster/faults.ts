@@ -1,22 +1,22 @@
 /** Carries out a round's plan. Afterwards every fault is healed, and all five machines have been told to run. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
-import type { RunningCluster } from '@flotilla/cluster';
-import { stateDirectory } from '../../e2e/machines/machines.ts';
 import { until } from '../../e2e/support/until.ts';
 import type { Daemon } from '../../hosts/commands.ts';
-import type { Heal } from '../../hosts/network.ts';
 import { type ChaosMachine, type Fleet, joinAll, tokenFor } from './fleet.ts';
-import { type Component, type Disaster, type Interruption, type Outage, type Replacement, planOf } from './plan.ts';
+import { beginOutage, boot, cutPower } from './outages.ts';
+import { type Disaster, type Interruption, type Outage, type Replacement, planOf } from './plan.ts';
+import { operateOnVolume } from './volume-operations.ts';
 import { type Workload, loadImage } from './workload.ts';
 
 export async function inject(seed: number, fleet: Fleet, workload: Workload): Promise<void> {
   const plan = planOf(seed);
+  if ('fault' in plan) return await operateOnVolume(plan, fleet, workload.database);
   if (plan.kind !== 'outages') return await ('join' in plan ? replace(plan, fleet) : startOver(plan, fleet, workload));
   const suffer = async (outage: Outage, index: number): Promise<void> => {
     await delay(index * 1_500);
-    const heal = await begin(outage, fleet);
+    const heal = await beginOutage(outage, fleet);
     await delay(outage.seconds * 1_000);
     await heal();
   };
@@ -26,59 +26,6 @@ export async function inject(seed: number, fleet: Fleet, workload: Workload): Pr
     delay(1_000).then(() => workload.deletePods(seededRandomness(~seed))),
   ]);
   for (const result of results) if (result.status === 'rejected') throw result.reason;
-}
-
-async function begin(outage: Outage, fleet: Fleet): Promise<Heal> {
-  switch (outage.kind) {
-    case 'power':
-      return await cutPower([fleet.machine(outage.machine)]);
-    case 'blackout':
-      return await cutPower(fleet.machines);
-    case 'pause':
-      return await fleet.machine(outage.machine).host.pause();
-    case 'disk':
-      return await fleet.machine(outage.machine).host.fillDisk();
-    case 'partition':
-    case 'one-way': {
-      const from = outage.side.map((name) => fleet.machine(name).host);
-      const to = fleet.machines.map(({ host }) => host).filter((host) => !from.includes(host));
-      return await fleet.hosts.partition(from, to, { oneWay: outage.kind === 'one-way' });
-    }
-    case 'clock': {
-      const { host } = fleet.machine(outage.machine);
-      host.shiftClock(outage.shiftSeconds);
-      return async () => {
-        host.shiftClock(0);
-        // Or a later power loss would bring the shift back.
-        await host.sh('sync /etc/clock-shift');
-      };
-    }
-    case 'kill':
-      for (const component of outage.components) await kill(fleet.machine(outage.machine), component);
-      return () => Promise.resolve();
-  }
-}
-
-async function cutPower(machines: readonly ChaosMachine[]): Promise<Heal> {
-  await Promise.all(machines.map((machine) => machine.powerOff()));
-  return async () => void (await Promise.all(machines.map(boot)));
-}
-
-async function boot(machine: ChaosMachine): Promise<void> {
-  await machine.powerOn();
-  machine.resume();
-}
-
-/** A component that is not back from an earlier kill yet is spared. */
-async function kill(machine: ChaosMachine, component: Component): Promise<void> {
-  if (component === 'supervisor') await machine.stopSupervisor('SIGKILL');
-  else {
-    const running = readFileSync(machine.host.path(`${stateDirectory}/running.json`), 'utf8');
-    const { pid } = (JSON.parse(running) as RunningCluster).processes.find((one) => one.component === component) ?? {};
-    if (pid !== undefined) await machine.host.run(['sh', '-c', `kill -9 ${pid}`]);
-  }
-  await delay(1_000);
-  machine.resume();
 }
 
 /** Each interrupted command is followed by what docs/machines.md advises, which must then succeed at the first try. */

@@ -1,12 +1,11 @@
 /**
- * `make chaos-cluster`: `ROUNDS` rounds (default: a dozen, one for each kind of fault) with the seeds from `SEED` on, or one for each
+ * `make chaos-cluster`: `ROUNDS` rounds (default: fifteen, one for each kind of fault) with the seeds from `SEED` on, or one for each
  * of `SEEDS` (with commas between them). `RUNTIME` is `sandbox` or `containerd`. A seed fixes the faults, but not their timing.
  */
 import { endWithScopes } from '../../e2e/support/scope.ts';
-import { hostsMissing } from '../../hosts/hosts.ts';
 import { runtimes } from './fleet.ts';
 import { faultKinds } from './plan.ts';
-import { runRounds } from './rounds.ts';
+import { chaosMissing, runRounds } from './rounds.ts';
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
@@ -19,7 +18,7 @@ const { ROUNDS = `${faultKinds.length}`, SEED = `${Date.now() % 1_000_000}`, SEE
 if (!/^[1-9]\d{0,5}$/.test(ROUNDS) || !/^\d+$/.test(SEED) || !/^\d+(,\d+)*$/.test(SEEDS ?? '0'))
   refuse('ROUNDS, SEED and SEEDS take whole numbers');
 const runtime = runtimes.find((name) => name === RUNTIME) ?? refuse(`RUNTIME is ${runtimes.join(' or ')}`);
-const missing = hostsMissing();
+const missing = chaosMissing();
 if (missing !== false) refuse(missing);
 const seeds =
   SEEDS?.split(',').map(Number) ?? Array.from({ length: Number(ROUNDS) }, (_, round) => Number(SEED) + round);

@@ -7,7 +7,10 @@ const outageKinds = ['power', 'partition', 'kill', 'pause', 'disk', 'one-way', '
 /** An administrator carries these out. */
 const operationKinds = ['leave', 'remove', 'restore', 'recover'] as const;
 
-export const faultKinds = [...outageKinds, ...operationKinds];
+/** An administrator works on the database's volume, and a fault hits while the command runs. */
+const volumeKinds = ['move', 'backup', 'destroy'] as const;
+
+export const faultKinds = [...outageKinds, ...operationKinds, ...volumeKinds];
 export type FaultKind = (typeof faultKinds)[number];
 
 export type Component = 'supervisor' | 'agent' | 'control-plane' | 'brain';
@@ -44,15 +47,40 @@ export interface Disaster {
   readonly machine: MachineName;
 }
 
-export type Plan = Replacement | Disaster | { readonly kind: 'outages'; readonly outages: readonly Outage[] };
+/** The machines that take part in a volume command. Which machine plays which part depends on where the volume is by then. */
+export type Participant = 'source' | 'target' | 'operator';
+
+/**
+ * `move` moves the database's volume, and `backup` backs up the cluster. `destroy` destroys the database's machine with its disk, and
+ * restores the volume on another one.
+ */
+export interface VolumeOperation {
+  readonly kind: (typeof volumeKinds)[number];
+  /** Chooses the target among the four machines that do not have the volume. */
+  readonly targetIndex: number;
+  /** A signal goes to the command. Any other fault hits `victim`, and lasts for `seconds`. */
+  readonly fault: 'SIGINT' | 'SIGKILL' | 'power' | 'partition' | 'pause' | 'disk' | 'kill';
+  readonly victim: Participant;
+  readonly seconds: number;
+  /** The fault begins `afterMs` after the command has printed this many lines. */
+  readonly lines: number;
+  readonly afterMs: number;
+}
+
+export type Plan =
+  | Replacement
+  | Disaster
+  | VolumeOperation
+  | { readonly kind: 'outages'; readonly outages: readonly Outage[] };
 
 const day = 86_400;
 
-/** Consecutive seeds take the kinds in turn, so that a dozen rounds have them all. */
+/** Consecutive seeds take the kinds in turn, so that fifteen rounds have them all. */
 export function planOf(seed: number): Plan {
   const random = seededRandomness(seed);
   const kind = kindOf(seed);
   if (kind === 'restore' || kind === 'recover') return { kind, machine: pick(random, serverNames) };
+  if (kind === 'move' || kind === 'backup' || kind === 'destroy') return drawVolumeOperation(random, kind);
   const machine = pick(random, machineNames);
   if (kind === 'leave' || kind === 'remove') {
     const removal = drawInterruption(random, kind === 'leave' ? 4 : 1);
@@ -103,6 +131,24 @@ function drawOutage(random: Randomness, kind: Outage['kind'], machine: MachineNa
   }
 }
 
+function drawVolumeOperation(random: Randomness, kind: VolumeOperation['kind']): VolumeOperation {
+  // A backup has no target, and the source of a restore has been destroyed.
+  const victims: Readonly<Record<typeof kind, readonly Participant[]>> = {
+    move: ['source', 'target', 'operator'],
+    backup: ['source', 'operator'],
+    destroy: ['target', 'operator'],
+  };
+  return {
+    kind,
+    targetIndex: Math.floor(random.next() * (machineNames.length - 1)),
+    fault: pick(random, ['SIGINT', 'SIGKILL', 'power', 'power', 'partition', 'pause', 'disk', 'kill'] as const),
+    victim: pick(random, victims[kind]),
+    seconds: pick(random, [1, 5, 12]),
+    lines: 1 + Math.floor(random.next() * 3),
+    afterMs: Math.floor(random.next() ** 2 * 2_000),
+  };
+}
+
 function drawInterruption(random: Randomness, maxLines: number): Interruption {
   const by = pick(random, ['SIGINT', 'SIGKILL', 'power'] as const);
   return { by, lines: Math.floor(random.next() * (maxLines + 1)), afterMs: Math.floor(random.next() ** 2 * 1_000) };
@@ -116,6 +162,12 @@ export function pick<T>(random: Randomness, choices: readonly T[]): T {
 
 export function planText(plan: Plan): string {
   if (plan.kind === 'outages') return plan.outages.map(outageText).join(' + ');
+  if ('fault' in plan) {
+    const fault = plan.fault.startsWith('SIG')
+      ? plan.fault
+      : `${plan.fault} of the ${plan.victim} for ${plan.seconds} s`;
+    return `${plan.kind} (${fault}, ${plan.afterMs} ms after line ${plan.lines})`;
+  }
   if (!('join' in plan)) return `${plan.kind} on ${plan.machine}`;
   const hit = ({ by, lines, afterMs }: Interruption): string => `${by} ${afterMs} ms after line ${lines}`;
   return `${plan.kind} ${plan.machine} (${hit(plan.removal)}), join (${hit(plan.join)}${plan.undoesJoin ? ', undone' : ''})`;

@@ -1,4 +1,4 @@
-/** Rounds of faults on one cluster, each followed by the four checks. After a round that fails, the next gets a new cluster. */
+/** Rounds of faults on one cluster, each followed by the checks. After a round that fails, the next gets a new cluster. */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,8 +6,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '@flotilla/base';
 import { kubectlOn } from '../../e2e/machines/web-workload.ts';
 import { withScope } from '../../e2e/support/scope.ts';
+import { missingTools } from '../../e2e/support/tools.ts';
 import { timeoutMs } from '../../e2e/support/until.ts';
-import { openHosts } from '../../hosts/hosts.ts';
+import { postgresMissing } from '../../e2e/workloads/postgres.ts';
+import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { inject } from './faults.ts';
 import { type Fleet, type Runtime, startFleet } from './fleet.ts';
 import { planOf, planText } from './plan.ts';
@@ -19,6 +21,11 @@ export interface RoundsOptions {
   readonly runtime: Runtime;
   /** @param failure lines that say what is wrong and how to replay it; empty if all checks hold */
   onRound(summary: string, failure: readonly string[]): void;
+}
+
+/** Returns what this machine lacks for the rounds, or false. */
+export function chaosMissing(): string | false {
+  return hostsMissing() || postgresMissing || missingTools('restic');
 }
 
 export async function runRounds({ seeds, runtime, onRound }: RoundsOptions): Promise<void> {
@@ -44,7 +51,7 @@ async function runRound(
   fleet: Fleet,
   workload: Workload,
 ): Promise<{ readonly summary: string; readonly wrong: readonly string[] }> {
-  const { writers, load } = workload;
+  const { writers, load, database } = workload;
   const wrong: string[] = [];
   const check = (name: string, lines: readonly string[]): void =>
     void wrong.push(...lines.slice(0, 8).map((line) => `${name}: ${line}`));
@@ -55,18 +62,25 @@ async function runRound(
       await converge(fleet, workload);
       check('lost data', await workload.lostData('start'));
     }
-    const before = { ...writers.counts(), requests: load.requests(), failures: load.failures.length };
+    const before = {
+      ...writers.counts(),
+      rows: database.acknowledged().length,
+      requests: load.requests(),
+      failures: load.failures.length,
+    };
     await inject(seed, fleet, workload);
     const convergence = await converge(fleet, workload);
     check('lost write', await writers.lost());
     check('lost data', await workload.lostData(`${seed}`));
+    check('lost row', await database.lostRows());
     const { writes, terms } = writers.counts();
     const requests = `${load.failures.length - before.failures} of ${load.requests() - before.requests} requests failed`;
-    figures = `; ${writes - before.writes} writes, ${terms - before.terms} new leaders, ${requests}, ${convergence}`;
+    figures = `; ${writes - before.writes} writes, ${database.acknowledged().length - before.rows} rows, ${terms - before.terms} new leaders, ${requests}, ${convergence}`;
   } catch (error) {
     wrong.push(messageOf(error));
   }
   check('runs twice', workload.duplicates());
+  check('empty database', database.emptyStarts());
   check('deposed leader', writers.deposed());
   return {
     summary: `seed ${seed} ${wrong.length === 0 ? 'holds' : 'FAILS'}: ${planText(planOf(seed))}${figures}`,
@@ -100,7 +114,7 @@ async function saveLogs({ machines, servers }: Fleet, seed: number): Promise<str
   await Promise.all(machines.map((machine) => machine.saveLogs(join(directory, machine.name))));
   const get = [
     'get',
-    'nodes,pods,pv,endpointslices,leases,csr,events',
+    'nodes,pods,pv,pvc,endpointslices,leases,csr,events',
     '--all-namespaces',
     '--output=yaml',
     '--request-timeout=10s',

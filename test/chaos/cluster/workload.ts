@@ -1,6 +1,6 @@
 /**
  * Runs on the cluster throughout: the writers, the Deployment `web` behind a LoadBalancer under HTTP load, the StatefulSet
- * `db` with volumes, and the StatefulSet `free`, whose pods have no volume that ties them to a machine.
+ * `db` with volumes, the StatefulSet `free`, whose pods have no volume that ties them to a machine, and the PostgreSQL `pg`.
  */
 import { type Node, type Pod, isTerminating, nodes, pods } from '@flotilla/api';
 import { type Randomness, messageOf, timeoutSignal } from '@flotilla/base';
@@ -8,13 +8,15 @@ import { type HttpLoad, startHttpLoad } from '../../e2e/machines/http-load.ts';
 import { isReady, membersOf } from '../../e2e/machines/machines.ts';
 import { kubectlOn, namespace, readyPods, webObjects } from '../../e2e/machines/web-workload.ts';
 import type { Teardown } from '../../e2e/support/cluster.ts';
+import { writePostgresArchive } from '../../e2e/workloads/postgres.ts';
 import { busyboxImage } from '../../hosts/containers.ts';
+import { Database } from './database.ts';
 import { type ChaosMachine, type Fleet, machineNames, serverNames } from './fleet.ts';
 import { duplicates, instanceCommand, runningInstances } from './instances.ts';
 import { pick } from './plan.ts';
 import { type Writers, startWriters } from './writers.ts';
 
-const replicas = { web: machineNames.length, db: 3, free: 3 };
+const replicas = { web: machineNames.length, db: 3, free: 3, pg: 1 };
 const dbPods = Array.from({ length: replicas.db }, (_, ordinal) => `db-${ordinal}`);
 
 /** A converged cluster has acknowledged writes, and failed no request, for this long. */
@@ -23,6 +25,7 @@ const calmMs = 2_000;
 export class Workload {
   readonly writers: Writers;
   readonly load: HttpLoad;
+  readonly database: Database;
   readonly #fleet: Fleet;
   readonly #duplicates = new Set<string>();
   /** The lines that each pod of `db` has synced to its volume. */
@@ -31,11 +34,14 @@ export class Workload {
   static async start(t: Teardown, fleet: Fleet): Promise<Workload> {
     const first = fleet.machine('a');
     await loadImage(fleet, first);
-    await kubectlOn(first.host).apply(...webObjects(machineNames), statefulSet('db'), statefulSet('free'));
-    return new Workload(t, fleet, await startWriters(t, fleet));
+    const database = new Database(fleet);
+    const sets = [statefulSet('db'), statefulSet('free'), database.manifest()];
+    await kubectlOn(first.host).apply(...webObjects(machineNames), ...sets);
+    return new Workload(t, fleet, await startWriters(t, fleet), database);
   }
 
-  private constructor(t: Teardown, fleet: Fleet, writers: Writers) {
+  private constructor(t: Teardown, fleet: Fleet, writers: Writers, database: Database) {
+    this.database = database;
     this.#fleet = fleet;
     this.writers = writers;
     this.load = startHttpLoad(fleet.hosts, {
@@ -138,9 +144,10 @@ export class Workload {
   }
 }
 
-/** A backup holds no images, so this is needed after a restore too. */
+/** A backup in a single file holds no images, so this is needed after a restore too. */
 export async function loadImage({ hosts }: Fleet, server: ChaosMachine): Promise<void> {
   await server.run(['image', 'load', await hosts.busyboxArchive()]);
+  await server.run(['image', 'load', await writePostgresArchive(hosts.directory)]);
 }
 
 function statefulSet(name: 'db' | 'free'): object {

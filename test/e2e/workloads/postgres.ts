@@ -78,7 +78,7 @@ export interface PostgresOptions {
 }
 
 /** Returns a StatefulSet with one pod, `NAME-0`, which has the label `app: NAME` and keeps its database in the claim `data-NAME-0`. */
-export function postgresStatefulSet(name: string, options: PostgresOptions = {}): object {
+export function postgresStatefulSet(name: string, options: PostgresOptions = {}) {
   const { preferredNode, podAnnotations, claimAnnotations } = options;
   const labels = { app: name };
   const container = {

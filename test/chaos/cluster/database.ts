@@ -1,0 +1,109 @@
+/**
+ * A real PostgreSQL that commits rows throughout a chaos run. Its pod reports each committed row, and each start on an empty volume, in a
+ * ledger outside all hosts' disks, so the record of what was acknowledged survives every fault.
+ */
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { kubectlOn } from '../../e2e/machines/web-workload.ts';
+import { until } from '../../e2e/support/until.ts';
+import { postgresImageName, postgresStatefulSet, psqlArgs } from '../../e2e/workloads/postgres.ts';
+import type { Fleet } from './fleet.ts';
+import { instanceCommand } from './instances.ts';
+
+export const databasePod = 'pg-0';
+export const databaseClaim = 'data-pg-0';
+
+const start = '[ -e "$PGDATA/PG_VERSION" ] || echo "$NODE" >>/ledger/empty-starts; exec /entrypoint';
+
+/** Each row is a random id, so a row that only a second writer or a stale copy committed is missing from the database later. */
+const writer = `while sleep 0.5; do
+  id=$(cat /proc/sys/kernel/random/uuid)
+  psql -q -h 127.0.0.1 -c "create table if not exists rows (id text); insert into rows values ('$id')" 2>/dev/null && echo $id >>/ledger/rows
+done & exec "$@"`;
+
+/**
+ * Returns the acknowledged rows that the database lacks.
+ * @param mayBeLost the rows that were acknowledged after the last backup of a disk that was then destroyed
+ */
+export function lostRows(
+  acknowledged: readonly string[],
+  { stored, mayBeLost }: { readonly stored: ReadonlySet<string>; readonly mayBeLost: ReadonlySet<string> },
+): readonly string[] {
+  return acknowledged.flatMap((id, index) =>
+    stored.has(id) || mayBeLost.has(id) ? [] : [`row ${index + 1} of ${acknowledged.length} (${id}) is missing`],
+  );
+}
+
+export class Database {
+  readonly #fleet: Fleet;
+  readonly #ledger: string;
+  readonly #mayBeLost = new Set<string>();
+
+  constructor(fleet: Fleet) {
+    this.#fleet = fleet;
+    this.#ledger = join(fleet.hosts.directory, 'ledger');
+    mkdirSync(this.#ledger);
+    chmodSync(this.#ledger, 0o777);
+    for (const name of ['rows', 'empty-starts']) writeFileSync(join(this.#ledger, name), '');
+  }
+
+  /** The StatefulSet. Its pod is stopped during a backup, which makes the copy consistent. */
+  manifest(): object {
+    const env = [
+      { name: 'POD', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } },
+      { name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
+    ];
+    const volumeMounts = [{ name: 'ledger', mountPath: '/ledger' }];
+    const set = postgresStatefulSet('pg', { claimAnnotations: { 'flotilla.dev/backup-stop-pods': 'true' } });
+    const { template } = set.spec;
+    const containers = [
+      ...template.spec.containers.map((server) => ({
+        ...server,
+        command: ['sh', '-c', start],
+        env,
+        volumeMounts: [...server.volumeMounts, ...volumeMounts],
+      })),
+      {
+        name: 'writer',
+        image: postgresImageName,
+        command: ['sh', '-c', writer, 'sh', ...instanceCommand],
+        env,
+        volumeMounts,
+      },
+    ];
+    const volumes = [{ name: 'ledger', hostPath: { path: this.#ledger, type: 'Directory' } }];
+    const spec = { containers, volumes, terminationGracePeriodSeconds: 3 };
+    return { ...set, spec: { ...set.spec, template: { ...template, spec } } };
+  }
+
+  /** The ids of all rows that the database has acknowledged so far, oldest first. */
+  acknowledged(): readonly string[] {
+    return this.#readLedger('rows');
+  }
+
+  /** Accepts the loss of the rows that were acknowledged after the first `keptCount`. Call it while the database is down. */
+  rollBackTo(keptCount: number): void {
+    for (const id of this.acknowledged().slice(keptCount)) this.#mayBeLost.add(id);
+  }
+
+  /** Waits for the next commit, and then compares the database with the ledger. */
+  async lostRows(): Promise<readonly string[]> {
+    const before = this.acknowledged().length;
+    await until('PostgreSQL commits a row', () => this.acknowledged().length > before, 200);
+    const acknowledged = this.acknowledged();
+    const rows = await kubectlOn(this.#fleet.machine('a').host)(...psqlArgs(databasePod, 'select id from rows'));
+    return lostRows(acknowledged, { stored: new Set(rows.split('\n')), mayBeLost: this.#mayBeLost });
+  }
+
+  /** Every start on an empty volume except the very first. */
+  emptyStarts(): readonly string[] {
+    return this.#readLedger('empty-starts')
+      .slice(1)
+      .map((node) => `PostgreSQL started without its data on ${node}`);
+  }
+
+  /** A last line that is still being written is left out. */
+  #readLedger(name: string): readonly string[] {
+    return readFileSync(join(this.#ledger, name), 'utf8').split('\n').slice(0, -1);
+  }
+}

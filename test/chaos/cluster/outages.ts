@@ -1,0 +1,61 @@
+/** Begins an outage of test hosts, and returns the function that heals it. */
+import { readFileSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { RunningCluster } from '@flotilla/cluster';
+import { stateDirectory } from '../../e2e/machines/machines.ts';
+import type { Heal } from '../../hosts/network.ts';
+import type { ChaosMachine, Fleet } from './fleet.ts';
+import type { Component, Outage } from './plan.ts';
+
+export async function beginOutage(outage: Outage, fleet: Fleet): Promise<Heal> {
+  switch (outage.kind) {
+    case 'power':
+      return await cutPower([fleet.machine(outage.machine)]);
+    case 'blackout':
+      return await cutPower(fleet.machines);
+    case 'pause':
+      return await fleet.machine(outage.machine).host.pause();
+    case 'disk':
+      return await fleet.machine(outage.machine).host.fillDisk();
+    case 'partition':
+    case 'one-way': {
+      const from = outage.side.map((name) => fleet.machine(name).host);
+      const to = fleet.machines.map(({ host }) => host).filter((host) => !from.includes(host));
+      return await fleet.hosts.partition(from, to, { oneWay: outage.kind === 'one-way' });
+    }
+    case 'clock': {
+      const { host } = fleet.machine(outage.machine);
+      host.shiftClock(outage.shiftSeconds);
+      return async () => {
+        host.shiftClock(0);
+        // Or a later power loss would bring the shift back.
+        await host.sh('sync /etc/clock-shift');
+      };
+    }
+    case 'kill':
+      for (const component of outage.components) await kill(fleet.machine(outage.machine), component);
+      return () => Promise.resolve();
+  }
+}
+
+export async function cutPower(machines: readonly ChaosMachine[]): Promise<Heal> {
+  await Promise.all(machines.map((machine) => machine.powerOff()));
+  return async () => void (await Promise.all(machines.map(boot)));
+}
+
+export async function boot(machine: ChaosMachine): Promise<void> {
+  await machine.powerOn();
+  machine.resume();
+}
+
+/** A component that is not back from an earlier kill yet is spared. */
+async function kill(machine: ChaosMachine, component: Component): Promise<void> {
+  if (component === 'supervisor') await machine.stopSupervisor('SIGKILL');
+  else {
+    const running = readFileSync(machine.host.path(`${stateDirectory}/running.json`), 'utf8');
+    const { pid } = (JSON.parse(running) as RunningCluster).processes.find((one) => one.component === component) ?? {};
+    if (pid !== undefined) await machine.host.run(['sh', '-c', `kill -9 ${pid}`]);
+  }
+  await delay(1_000);
+  machine.resume();
+}
