@@ -20,7 +20,7 @@ export interface Row {
     | 'direct'
     | 'grpc-js'
     | '10 services';
-  readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '% of a core' | '/s';
+  readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '%' | '% of a core' | '/s';
   /** The goal of the row. Default: nothing. */
   readonly goal?: Goal;
   /** A figure that others have published for the same, with its source. */

@@ -19,6 +19,7 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   rollout: () => import('./rollout.ts'),
   dns: () => import('./dns.ts'),
   machines: () => import('./machines.ts'),
+  backup: () => import('./backup.ts'),
   multicluster: () => import('./multicluster.ts'),
   embedded: () => import('./embedded.ts'),
   'grpc-engines': () => import('./api/grpc-engines.ts'),

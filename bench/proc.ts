@@ -1,5 +1,5 @@
 /** Reads the CPU seconds and the memory of processes from /proc. Linux only. */
-import { closeSync, openSync, readFileSync, readSync, readdirSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, readSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 
 /** `USER_HZ`: the unit of the times in /proc/<pid>/stat, the same on every Linux that Node runs on. */
 const ticksPerSecond = 100;
@@ -72,6 +72,11 @@ export function peakRssMiB(pid: number): number {
   const [, kibibytes] = /^VmHWM:\s+(\d+) kB$/m.exec(readProc(pid, 'status') ?? '') ?? [];
   if (kibibytes === undefined) throw new Error(`process ${pid} has ended`);
   return Number(kibibytes) / 1024;
+}
+
+/** Whether the process runs the same Node as this one. False when it has ended. */
+export function runsNode(pid: number): boolean {
+  return statSync(`/proc/${pid}/exe`, { throwIfNoEntry: false })?.ino === statSync(process.execPath).ino;
 }
 
 export interface Memory {
