@@ -19,8 +19,7 @@ import { drainNode, findNode } from './drain.ts';
 import { ownMember } from './host-spec.ts';
 import { emptyDatastore } from './init.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
-import { stopMachine } from './service.ts';
-import { stopMachinePods } from './stop-pods.ts';
+import { stopMachine, stopMachinePods } from './service.ts';
 
 export const serverLabel = 'node-role.kubernetes.io/control-plane';
 

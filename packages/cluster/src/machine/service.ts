@@ -3,12 +3,14 @@ import { existsSync } from 'node:fs';
 import { codeOf, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
+import { stopNodePods } from '../components/worker/stop-node-pods.ts';
+import type { PodWait } from '../node/pod-shutdown.ts';
 import { processIdentity } from '../state/process-identity.ts';
 import { readRunning } from '../state/running-file.ts';
-import { replaceFile } from '../state/state-directory.ts';
-import { type MachineContext, waitUntil } from './context.ts';
+import { type StateDirectory, replaceFile } from '../state/state-directory.ts';
+import { type MachineContext, requireRecord, waitUntil } from './context.ts';
 import { refuseIfRunning, runMachine } from './supervisor.ts';
-import { hasUnit, removeUnits, unitFile, unitName, unitText } from './systemd-units.ts';
+import { hasUnit, removeUnits, unitFile, unitName, unitText } from '../node/systemd-units.ts';
 
 export interface MachineService {
   /** Problems that would keep it from starting, a sentence each. */
@@ -71,6 +73,11 @@ export function systemdService(context: MachineContext): MachineService {
     remove: () => stopMachine(context),
     ended: () => Promise.resolve(),
   };
+}
+
+/** Stops the machine's pods gracefully. @throws OperatingError `NOT_A_MACHINE`, and what `stopNodePods` throws */
+export async function stopMachinePods(state: StateDirectory, wait: PodWait): Promise<void> {
+  await stopNodePods(state, requireRecord(state).nodeName, wait);
 }
 
 /** Stops the supervisor of a state directory, however it was started, and removes its units. */

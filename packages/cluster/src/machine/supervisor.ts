@@ -16,7 +16,7 @@ import { type StateDirectory, prepareStateDirectory, replaceFile } from '../stat
 import { presentAddress } from './addresses.ts';
 import { type MachineContext, requireRecord } from './context.ts';
 import { hostSpec, isMemberRemoved, resumedCluster } from './host-spec.ts';
-import { startShutdownUnit } from './systemd-units.ts';
+import { startShutdownUnit } from '../node/systemd-units.ts';
 
 export type { MachineContext };
 

@@ -2,21 +2,20 @@
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { OperatingError, codeOf, createLogger, endAll, sleep } from '@flotilla/base';
 import { createKeptPodStopper } from '@flotilla/kubelet';
-import { reopenRuntime } from '../components/worker/kubelet-runtime.ts';
-import { serveShutdown } from '../components/worker/kubelet-shutdown.ts';
-import { type PodWait, openPodShutdown } from '../node/pod-shutdown.ts';
-import { type StateDirectory, machineRunDirectory } from '../state/state-directory.ts';
-import { requireRecord } from './context.ts';
+import { reopenRuntime } from './kubelet-runtime.ts';
+import { serveShutdown } from './kubelet-shutdown.ts';
+import { type PodWait, openPodShutdown } from '../../node/pod-shutdown.ts';
+import { type StateDirectory, machineRunDirectory } from '../../state/state-directory.ts';
 
 /** A kubelet that is starting or exiting holds the runtime for a moment without answering. */
 const busyRetry = { attempts: 30, delayMs: 1_000 };
 
 /**
  * Stops the machine's pods, whether or not Flotilla runs. The node reports NotReady, and starts no pod until Flotilla starts again.
- * @throws OperatingError `NOT_A_MACHINE`, `PODS_NOT_STOPPED`, and what the runtime throws
+ * @throws OperatingError `PODS_NOT_STOPPED`, and what the runtime throws
  */
-export async function stopMachinePods(state: StateDirectory, wait: PodWait): Promise<void> {
-  const directory = state.node(requireRecord(state).nodeName);
+export async function stopNodePods(state: StateDirectory, nodeName: string, wait: PodWait): Promise<void> {
+  const directory = state.node(nodeName);
   // No pod has run since the machine booted.
   if (!existsSync(machineRunDirectory)) return;
   for (let attempt = 1; !(await requestShutdown(directory, wait)); attempt++) {
