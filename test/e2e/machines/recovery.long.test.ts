@@ -3,8 +3,11 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { until } from '../support/until.ts';
-import { startMachine, startMachineCluster } from './machines.ts';
+import { startMachine, startMachineCluster, stateDirectory } from './machines.ts';
 import { testRecovery } from './recovery.ts';
+
+const claim = `{ apiVersion: v1, kind: PersistentVolumeClaim, metadata: { name: data },
+  spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } } }`;
 
 async function testOneServer(t: Test): Promise<void> {
   const host = await (await openHosts(t)).add('a');
@@ -13,15 +16,20 @@ async function testOneServer(t: Test): Promise<void> {
   const mark = (name: string): Promise<string> =>
     host.sh('echo "{apiVersion: v1, kind: Namespace, metadata: {name: $1}}" | flotilla apply -f -', name);
   await mark('mark-1');
+  await host.sh('echo "$1" | flotilla apply -f -; tar -C /etc -c passwd | flotilla volume import data -', claim);
   await host.sh('echo secret >/run/passphrase; flotilla backup /run/backup </run/passphrase');
   await mark('mark-2');
 
   await host.start(['flotilla', 'recover', '--force', '--foreground']).printed(/^The cluster is recovered/m);
   t.equal(await marks(), 'mark-1 mark-2', 'a recovery keeps all that the server had');
 
-  await host.sh('flotilla leave --force');
-  await startMachine(host, 'restore', '/run/backup', '--passphrase-file=/run/passphrase').ready();
+  await host.sh(`flotilla leave --force --yes; rm -r ${stateDirectory}/volumes`);
+  const restored = startMachine(host, 'restore', '/run/backup', '--passphrase-file=/run/passphrase');
+  await restored.ready();
   t.equal(await marks(), 'mark-1', 'a restore brings back what the backup has');
+  t.match(restored.daemon.output(), /claim default\/data has lost its data/, 'it names the volume that is gone');
+  t.match((await host.flotilla('status')).stdout, /^! claim default\/data has lost its data/m);
+  await host.sh('flotilla volume reset data');
   // The leases of the leaders in the backup have to expire first.
   const isWell = async (): Promise<boolean> => /^All is well[^]*voter +leader/.test(await host.sh('flotilla status'));
   await t.resolves(until('status says that all is well', isWell));

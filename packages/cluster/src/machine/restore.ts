@@ -1,10 +1,13 @@
 /** `flotilla restore`: an `init` whose cluster begins with the keys and the store of a backup. */
+import { messageOf } from '@flotilla/base';
 import { type OpenedBackup, backupId, openBackupFile } from '../backup/backup-file.ts';
+import { listClaims } from '../volumes/claim-list.ts';
 import { withScratch } from '../backup/cluster-snapshot.ts';
 import { readMachineRecord } from '../state/machine-record.ts';
 import { pauseBackups } from './backup-schedule.ts';
 import { restoreScratch } from './clean.ts';
-import { waitUntil } from './context.ts';
+import { withClients } from './clients.ts';
+import { type MachineContext, requireRecord, waitUntil } from './context.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
 import type { MachineFlags } from './request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from './set-up.ts';
@@ -40,9 +43,23 @@ export async function restoreCluster(
     const backup = await openBackupFile(archive, directory);
     const tlsSans = [...backup.tlsSans, ...(flags.tlsSans ?? [])];
     const restoreSteps = { afterStart: () => waitUntil(options, () => pauseBackups(options).then(() => undefined)) };
-    return {
-      ...(await setUpMachine({ type: 'init', ...flags, ...backup.settings, tlsSans, backup, restoreSteps }, options)),
-      backup,
-    };
+    const result = await setUpMachine(
+      { type: 'init', ...flags, ...backup.settings, tlsSans, backup, restoreSteps },
+      options,
+    );
+    for (const problem of await missingVolumes(options)) report(problem);
+    return { ...result, backup };
   });
+}
+
+/** A backup file has no volumes. Those of other machines can't be checked before these have reconnected. */
+async function missingVolumes(context: MachineContext): Promise<readonly string[]> {
+  try {
+    const claims = await withClients(context, requireRecord(context.state), ({ api }) =>
+      listClaims({ ...context, api }),
+    );
+    return claims.flatMap(({ state, problem }) => (state === 'missing' && problem !== undefined ? [problem] : []));
+  } catch (error) {
+    return [`the volumes could not be checked (${messageOf(error)}): see \`flotilla status\``];
+  }
 }
