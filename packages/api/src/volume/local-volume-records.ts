@@ -1,5 +1,5 @@
 /**
- * What the cluster records about a volume of the built-in provisioner: where its directories were created, and whether it is held.
+ * The records that the cluster keeps about a volume of the built-in provisioner: where its directories were created, and whether it is held.
  * The records are annotations of the PersistentVolume, so that one write changes them together with its path and its node. Nodes can't
  * write them.
  */
@@ -101,7 +101,7 @@ export function withAnnotations(
   return { ...volume, metadata: { ...volume.metadata, annotations } };
 }
 
-/** What a user can do about a claim whose data is gone. @param node given for a volume that has a directory on every node */
+/** Tells the user how to bring back a claim whose data is gone. @param node given for a volume that has a directory on every node */
 export function missingVolumeRemedy(
   claim: { readonly namespace?: string | undefined; readonly name: string },
   node: string | undefined,

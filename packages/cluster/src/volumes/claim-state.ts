@@ -1,4 +1,4 @@
-/** Where a claim's data is, and whether it is still there. The cluster's records say where it should be; only a kubelet knows the rest. */
+/** Finds a claim's data. The cluster's records say where it should be; only a kubelet knows the rest. */
 import {
   type Node,
   type PersistentVolume,

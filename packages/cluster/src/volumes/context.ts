@@ -1,4 +1,4 @@
-/** What all operations on volumes need. They work through the API alone, so an administrator's kubeconfig is enough. */
+/** The context of all operations on volumes. They work through the API alone, so an administrator's kubeconfig is enough. */
 import { type ApiClient, nameKey } from '@flotilla/api-client';
 import { type Clock, OperatingError } from '@flotilla/base';
 

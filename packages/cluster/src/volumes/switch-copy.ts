@@ -42,7 +42,7 @@ export interface Switch extends Pick<Upload, 'archive' | 'verifies'> {
 }
 
 /** The volume with its data in `copy`. */
-export function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undefined): PersistentVolume {
+function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undefined): PersistentVolume {
   const { metadata, spec } = volume;
   const home = nodeOfVolume(volume);
   const record = (kept: Iterable<readonly [string, string]>) => ({

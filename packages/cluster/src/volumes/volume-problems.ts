@@ -1,4 +1,4 @@
-/** What `flotilla status` says about volumes. */
+/** The problems with volumes that `flotilla status` shows. */
 import {
   directoryOnNode,
   holdTimeoutMs,

@@ -1,5 +1,5 @@
 /**
- * What the provisioner does for a volume while it is in use: it records the directories that kubelets have created, ends the holds of
+ * Looks after a volume while it is in use. The provisioner records the directories that kubelets have created, ends the holds of
  * commands that have died, and has the pods rescheduled that a move has left on the wrong node.
  */
 import {

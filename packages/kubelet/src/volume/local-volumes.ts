@@ -13,7 +13,7 @@ export interface LocalVolumesOptions extends Omit<LocalMountsOptions, 'root' | '
   readonly logger: Logger;
 }
 
-/** What the kubelet's server offers. */
+/** The operations that the kubelet's server offers. */
 export interface VolumeService extends Pick<LocalMounts, 'usersOf'> {
   /** Undefined if the node keeps no volumes. */
   readonly files: VolumeFiles | undefined;
