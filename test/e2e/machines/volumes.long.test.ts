@@ -145,7 +145,7 @@ void t.test('the volume of a database', { skip: hostsMissing() || postgresMissin
 
   await t.test('after a move is killed, the database starts again by itself', async (t) => {
     await (await startMove('w')).stop('SIGKILL');
-    t.match((await a.flotilla('status')).stdout, /^! claim default\/data-db-0 is held for a move to node w/);
+    t.match((await a.flotilla('status')).stdout, /^! claim default\/data-db-0 is held for a move to node w/m);
     await expectAllRowsOn('a');
   });
 
@@ -218,7 +218,7 @@ void t.test('the volume of a database', { skip: hostsMissing() || postgresMissin
     t.ok(await isReadyOn('w'));
     await w.sh('flotilla leave --yes');
     t.match(await w.sh(`ls ${volumes}/*/pgdata`), /PG_VERSION/);
-    t.match((await a.flotilla('status')).stdout, /^! claim default\/data-db-0 is stranded on node w.*volume restore/);
+    t.match((await a.flotilla('status')).stdout, /^! claim default\/data-db-0 is stranded on node w.*volume restore/m);
   });
 
   await t.test('a stranded claim is filled on another node, and its old copy is kept but never mounted', async (t) => {
