@@ -1,4 +1,4 @@
-/** What `up` does to a service that exists. */
+/** The changes that `up` makes to a service that exists. */
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import type { StackServiceSpec, StackServiceStatus } from '@flotilla/compose';

@@ -1,4 +1,4 @@
-/** What a Compose project keeps and loses, with a real PostgreSQL and a real Redis. */
+/** The data that a Compose project keeps and loses, with a real PostgreSQL and a real Redis. */
 import { execFileSync } from 'node:child_process';
 import type { Test } from 'tap';
 import { busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';

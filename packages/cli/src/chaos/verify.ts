@@ -8,7 +8,7 @@ export interface Write {
 
 export interface WriteHistory {
   readonly acknowledged: readonly Write[];
-  /** What the store holds at the end. It may include writes whose answers were lost. */
+  /** The writes that the store holds at the end. They may include writes whose answers were lost. */
   readonly stored: readonly Write[];
   /** The watch's events, in the order of their arrival. */
   readonly events: readonly Write[];

@@ -57,7 +57,7 @@ export async function settleProject(flags: SettleFlags, context: ProgramContext)
   return project.base;
 }
 
-/** What `settleProject` has returned for this `--state-dir`. @throws OperatingError `PROJECT_CONFLICT` */
+/** The directory that `settleProject` has returned for this `--state-dir`. @throws OperatingError `PROJECT_CONFLICT` */
 export function settledBase(stateDir: string): string {
   const path = projectPath(stateDir);
   if (path === undefined) return stateDir;
