@@ -1,7 +1,7 @@
 /** Makes the data of a new store's only member, from a snapshot, from what is left of a lost store, or from an etcd. */
 import { randomUUID } from 'node:crypto';
 import { cp } from 'node:fs/promises';
-import { silentLogger as logger } from '@flotilla/base';
+import { codeOf, silentLogger as logger } from '@flotilla/base';
 import { brainSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/brain';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import { removeTree } from '@flotilla/linux';
@@ -74,5 +74,24 @@ export async function snapshotOfDatastore(etcd: EtcdClient, file: string, signal
     return revision;
   } finally {
     await removeTree(directory);
+  }
+}
+
+/**
+ * Revokes the leases of the candidates that a restored snapshot has brought back. Their processes ran in the old cluster, and the
+ * leaders of a lone server would otherwise keep a server with another name waiting for 90 s.
+ * @param snapshotRevision the snapshot's last revision. Candidates that have entered since then are left alone.
+ */
+export async function revokeRestoredCandidates(
+  etcd: EtcdClient,
+  snapshotRevision: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const { kvs } = await etcd.kv.range(prefixRange('/flotilla/elections/'), { signal });
+  for (const { lease } of kvs.filter((kv) => kv.lease !== 0n && kv.createRevision <= snapshotRevision)) {
+    await etcd.lease.revoke(lease, { signal }).catch((error: unknown) => {
+      // The lease has expired, or a replica with the same name has revoked it.
+      if (codeOf(error) !== 'ETCD_LEASE_NOT_FOUND') throw error;
+    });
   }
 }

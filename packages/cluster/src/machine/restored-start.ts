@@ -4,7 +4,7 @@ import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { type OpenedBackup, installKeys, snapshotName } from '../backup/backup-file.ts';
 import { beginGeneration } from '../backup/generation.ts';
-import { createStore } from '../backup/new-store.ts';
+import { createStore, revokeRestoredCandidates } from '../backup/new-store.ts';
 import { type MachineRecord, writeMachineRecord } from '../state/machine-record.ts';
 import { withClients } from './clients.ts';
 import { type MachineContext, waitUntil } from './context.ts';
@@ -31,7 +31,14 @@ export async function startRestored(
   await steps?.beforeStart?.();
   await service.start();
   await waitUntil(context, () => freeName(backup, record, context).then(() => undefined));
+  await waitUntil(context, () => freeElections(backup, record, context).then(() => undefined));
   await steps?.afterStart();
+}
+
+function freeElections({ revision }: OpenedBackup, record: MachineRecord, context: MachineContext): Promise<void> {
+  return withClients(context, record, async ({ store }) => {
+    if (store) await revokeRestoredCandidates(store.etcd, revision, context.signal);
+  });
 }
 
 /** A machine that replaces one of the same name takes its place. That machine's key is revoked. */
