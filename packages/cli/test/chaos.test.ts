@@ -101,6 +101,17 @@ t.test("a cluster is degraded by anything of its own that is down, but not by a 
     [{}, []],
     [{ elections: [scheduler, controllers, { ...leading, name: 'mine', holder: 'me', state: 'overdue' }] }, []],
     [{ members: [{ ...member, status: 'down' }] }, ['member host:1 does not answer']],
+    [
+      {
+        elections: [
+          { ...scheduler, name: 'a/namesake', holder: 'scheduler-2', state: 'overdue' },
+          scheduler,
+          controllers,
+        ],
+      },
+      [],
+    ],
+    [{ elections: [{ ...scheduler, name: 'renamed' }, controllers] }, []],
     [{ apiAnswers: false }, ['no API server answers']],
     [{ nodes: [{ name: 'node-1', ready: false }] }, ['node node-1 is not ready']],
     [{ elections: [scheduler] }, ['no replica of the controllers leads']],

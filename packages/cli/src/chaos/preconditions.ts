@@ -2,7 +2,13 @@
 import { electionProblem } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { RunningCluster } from '@flotilla/cluster';
-import { type ClusterView, type LeaderRole, componentKinds, leaderRoles } from '@flotilla/cluster/observe';
+import {
+  type ClusterView,
+  type LeaderRole,
+  componentKinds,
+  findHeldElection,
+  leaderRoles,
+} from '@flotilla/cluster/observe';
 import { ownCommand } from '../terminal/hints.ts';
 
 export type Fault = 'kill' | 'pause';
@@ -72,7 +78,7 @@ export function findDegradations({ running, view, paused }: Health): readonly st
 function electionDegradations({ processes }: Health['running'], { elections }: ClusterView): readonly string[] {
   return (['scheduler', 'controllers'] as const).flatMap((role) => {
     const names = processes.filter(({ component }) => component === componentKinds[role]).map(({ name }) => name);
-    const election = elections.find(({ holder }) => names.includes(holder));
+    const election = findHeldElection(role, names, elections);
     if (!election) return `no replica of the ${role} leads`;
     const { name, candidates = names.length } = election;
     const lacksStandby = candidates < names.length;

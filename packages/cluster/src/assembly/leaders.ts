@@ -1,4 +1,5 @@
 /** Finds the process of a local cluster that leads the store, the scheduler or the controllers. */
+import { type ElectionStatus, builtinElections } from '@flotilla/api';
 import type { AdminClients } from '../components/component.ts';
 import type { RunningProcess } from '../state/running-file.ts';
 import type { ElectionReader } from './elections.ts';
@@ -33,9 +34,24 @@ export interface LeaderSearch {
 export async function findLeader(role: LeaderRole, search: LeaderSearch): Promise<Leader | undefined> {
   const names = search.processes.filter(({ component }) => component === componentKinds[role]).map(({ name }) => name);
   if (role === 'store') return await findStoreLeader(names, search);
-  const elections = await search.elections.read(search.signal);
-  const election = elections.find(({ holder, state }) => names.includes(holder) && state === 'leading');
-  return election && { name: election.holder, term: election.term };
+  const election = findHeldElection(role, names, await search.elections.read(search.signal));
+  return election?.state === 'leading' ? { name: election.holder, term: election.term } : undefined;
+}
+
+/**
+ * Returns the election of a component, if one of its processes holds it. Anybody's Lease may have a holder of the same name, so other
+ * elections count only if the usual one is not in use, as when a scheduler's configuration renames it.
+ * @param names the component's processes
+ */
+export function findHeldElection(
+  role: LeaderRole,
+  names: readonly string[],
+  elections: readonly ElectionStatus[],
+): ElectionStatus | undefined {
+  const usual = elections.find(
+    ({ name, state, changes }) => name === builtinElections[role] && (state !== 'vacant' || changes.length > 0),
+  );
+  return (usual ? [usual] : elections).find(({ holder }) => names.includes(holder));
 }
 
 /** @param names the members, in the order of their endpoints */

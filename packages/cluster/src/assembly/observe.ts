@@ -7,7 +7,7 @@ import type { AdminClients } from '../components/component.ts';
 import { type ElectionReader, readElections } from './elections.ts';
 
 export { type ElectionReader, followElections, openElectionReader, readElections } from './elections.ts';
-export { type Leader, type LeaderRole, componentKinds, findLeader, leaderRoles } from './leaders.ts';
+export { type Leader, type LeaderRole, componentKinds, findHeldElection, findLeader, leaderRoles } from './leaders.ts';
 export { openAdminClients, openStoreClient } from '../components/admin.ts';
 
 export interface MemberView {
