@@ -1,6 +1,6 @@
 import type { Lease } from '@flotilla/api';
 import t from 'tap';
-import { type Holder, fencedState, leaseHolder, recordHolders } from '../dist/elections/holders.js';
+import { type Holder, fencedState, isHeartbeatLease, leaseHolder, recordHolders } from '../dist/elections/holders.js';
 
 t.test('the holder of a fenced election leads only while it is connected and renews its lease', async (t) => {
   const cases = [
@@ -25,6 +25,17 @@ t.test('a Lease object names its holder until it expires, unless it only mirrors
   t.match(leaseHolder(lease, 16), { holder: /^$/, state: 'vacant' });
   const annotations = { 'flotilla.dev/fenced-renew-time': spec.renewTime };
   t.match(leaseHolder({ ...lease, metadata: { ...lease.metadata, annotations } }, 2), { state: 'vacant' });
+});
+
+t.test('the Lease of an API server or of a multicluster hub is no election', async (t) => {
+  const isHeartbeat = (label: string): boolean =>
+    isHeartbeatLease({
+      apiVersion: 'coordination.k8s.io/v1',
+      kind: 'Lease',
+      metadata: { name: 'a', labels: { [label]: '' } },
+      spec: {},
+    });
+  t.strictSame(['apiserver.kubernetes.io/identity', 'flotilla.dev/hub', 'app'].map(isHeartbeat), [true, true, false]);
 });
 
 t.test('the history has the last five leaderships, and forgets an election that stays vacant', async (t) => {

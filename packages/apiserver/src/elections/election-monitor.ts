@@ -17,6 +17,7 @@ import {
   type Holder,
   electionNameOfLease,
   fencedState,
+  isHeartbeatLease,
   leaseHolder,
   mirrorsFencedElection,
   recordHolders,
@@ -172,7 +173,7 @@ export class ElectionMonitor {
   #parseLease(kv: KeyValue): Lease | undefined {
     try {
       const lease = storedObject(leases.resource, kv).object as Lease;
-      return lease.metadata.labels?.['apiserver.kubernetes.io/identity'] === undefined ? lease : undefined;
+      return isHeartbeatLease(lease) ? undefined : lease;
     } catch (error) {
       this.#options.logger.debug('failed to decode a Lease', { key: keyOf(kv), error: messageOf(error) });
       return undefined;

@@ -36,6 +36,13 @@ export function fencedState(lease: LeaseTimes & { readonly isDisconnected: boole
   return isOverdue(lease) ? 'overdue' : 'leading';
 }
 
+/** The labels of the Leases by which API servers and multicluster hubs say that they are alive. Each of them has its own. */
+const heartbeatLabels = ['apiserver.kubernetes.io/identity', 'flotilla.dev/hub'];
+
+export function isHeartbeatLease({ metadata }: Lease): boolean {
+  return heartbeatLabels.some((label) => metadata.labels?.[label] !== undefined);
+}
+
 export function electionNameOfLease({ metadata: { namespace, name } }: Lease): string {
   return namespace === 'kube-system' ? (name ?? '') : `${namespace}/${name}`;
 }
