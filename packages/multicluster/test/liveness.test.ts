@@ -79,6 +79,11 @@ t.test('the time in which the parent was down does not count', async (t) => {
   t.equal(await pass(5, { one: 'a' }), 'True Lost', "a dead hub's Lease brings nobody back");
 });
 
+t.test("an outage of the parent's store does not count, although the leader's term outlasts it", async (t) => {
+  const { pass } = await startParent(t);
+  t.equal(await pass(60, {}), 'True True');
+});
+
 t.test('if all are silent nobody is lost, and the first to return does not get the work of the others', async (t) => {
   const { pass } = await startParent(t);
   t.equal(await pass(40, { one: '', two: '' }), 'Unknown Unknown');

@@ -42,6 +42,8 @@ export function setUpLivenessMonitor(term: ControllerTerm, clusters: Informer<Ma
   let silences = new Map<string, Silence>();
   const timer = clock.every(tickMs, () => {
     const [alive, all, before] = [hubs.alive(), clusters.list(), silences];
+    // Not even this server's hub can renew its Lease, so the parent's API server or store is down. A term can outlast that.
+    if (alive.length === 0) return;
     const isHeard = ({ metadata }: ManagedCluster) =>
       alive.some(({ children }) => children.has(metadata.namespace ?? ''));
     const isAnyHeard = all.some(isHeard);
