@@ -131,7 +131,11 @@ for (const place of ['in memory', 'on a directory']) {
 
     await first.kill();
     t.notOk(first.leads);
-    await t.rejects(read(brain, index, 'before'), { status: StatusCode.UNAVAILABLE }, 'it is unavailable');
+    await t.rejects(
+      read(brain, index, 'before'),
+      { name: 'RpcError', status: StatusCode.UNAVAILABLE },
+      'it is unavailable',
+    );
     const second = await brain.leader();
     t.not(second, first);
     await write(brain, brain.members.indexOf(second), 'during', '2');
