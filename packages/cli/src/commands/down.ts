@@ -3,6 +3,7 @@ import { basename, dirname } from 'node:path';
 import { OperatingError, codeOf, sleep } from '@flotilla/base';
 import {
   type PodWait,
+  type RunningCluster,
   nodeDirectories,
   openPodShutdown,
   processIdentity,
@@ -22,28 +23,39 @@ export async function runDown(choice: ClusterChoice, podWait: PodWait): Promise<
       '`down` is for local clusters. `systemctl stop flotilla` stops Flotilla on this machine, and `flotilla leave` takes it out of its cluster';
     throw new OperatingError('NOT_UP', text);
   }
-  const { clock } = podWait;
-  const { cluster, pid, identity, kubeconfig } = chooseRunning(choice);
-  let unreached = nodeDirectories(stateDirectoryAt(dirname(kubeconfig)));
+  const running = chooseRunning(choice);
   // The supervisor stops the pods. This command connects to the kubelets first, so that it misses nothing of that.
-  let shutdown = await openPodShutdown(unreached, podWait);
-  askToStop(pid);
+  const shutdown = await openPodShutdown(nodeDirectories(stateDirectoryAt(dirname(running.kubeconfig))), podWait);
+  askToStop(running.pid);
+  await shutdown.follow();
+  await waitForSupervisor(running, shutdown.unreached, podWait);
+  return running.cluster;
+}
+
+/**
+ * Waits until the supervisor has exited. The time that pods take to stop does not count towards the deadline.
+ * @param unreachedNodes the directories of the kubelets that did not listen. One that was still starting may yet stop its pods.
+ */
+async function waitForSupervisor(
+  { cluster, pid, identity }: RunningCluster,
+  unreachedNodes: readonly string[],
+  podWait: PodWait,
+): Promise<void> {
+  const { clock } = podWait;
+  let unreached = unreachedNodes;
   let endMs = clock.monotonicMs() + deadlineMs;
-  while (processIdentity(pid) === identity || shutdown.unreached.length < unreached.length) {
-    await shutdown.follow();
-    if (shutdown.unreached.length < unreached.length) endMs = clock.monotonicMs() + deadlineMs;
+  while (processIdentity(pid) === identity) {
     if (clock.monotonicMs() > endMs) {
-      throw new OperatingError(
-        'STILL_UP',
-        `cluster ${cluster} has not stopped after ${deadlineMs / 1000} s; its supervisor is process ${pid}`,
-      );
+      const text = `cluster ${cluster} has not stopped after ${deadlineMs / 1000} s; its supervisor is process ${pid}`;
+      throw new OperatingError('STILL_UP', text);
     }
     await sleep(clock, 20);
-    // A kubelet that was still starting may listen by now.
+    const shutdown = await openPodShutdown(unreached, podWait);
+    await shutdown.follow();
+    const hasReachedKubelet = shutdown.unreached.length < unreached.length;
+    if (hasReachedKubelet) endMs = clock.monotonicMs() + deadlineMs;
     ({ unreached } = shutdown);
-    shutdown = await openPodShutdown(unreached, podWait);
   }
-  return cluster;
 }
 
 /** `flotilla down --service`. @returns a sentence for the user */
