@@ -53,7 +53,15 @@ export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { peerUid } from './tcp-sockets.ts';
 export { isInstalled, missingPackages, toolEnvironment } from './tools.ts';
 export { connectIfListening, listenPrivately } from './unix-socket.ts';
-export { type Unpacking, measureTree, packTree, syncTree, unpackTree } from './tree-archive.ts';
+export {
+  type Unpacking,
+  checksumTree,
+  isEmptyArchive,
+  measureTree,
+  packTree,
+  syncTree,
+  unpackTree,
+} from './tree-archive.ts';
 export { type UnlinkedFile, O_PATH, unlinkedFilesOf } from './unlinked-files.ts';
 export {
   type UserNamespace,

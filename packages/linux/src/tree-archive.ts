@@ -6,6 +6,7 @@
  * symlink can't lead it out of the tree. When it unpacks into an empty directory, it creates the symlinks that point outside last,
  * so no member of an archive is written through one.
  */
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import { OperatingError, markHandled } from '@flotilla/base';
@@ -18,17 +19,48 @@ const isLinux = process.platform === 'linux';
 const maxMessageLength = 4_000;
 
 /**
- * Yields a directory as an uncompressed archive. On Linux, equal trees give equal bytes.
+ * The extended attributes that belong to the files. The others, such as SELinux labels, belong to a machine, and no archive may set them.
+ * A file capability grants no more than a setuid bit. ACLs are kept as attributes, because `--acls` would store the names of host users.
+ */
+const keptAttributes = ['user.*', 'system.posix_acl_*', 'security.capability', 'trusted.overlay.*'];
+const attributeFlags = `--xattrs ${keptAttributes.map((pattern) => `--xattrs-include='${pattern}'`).join(' ')}`;
+const walkFlags = '--sort=name --warning=no-file-ignored';
+/** No header may differ from one run to the next. Later versions of the sparse format put the process ID into each sparse file's. */
+const paxFlags =
+  '--format=posix --pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime --sparse --sparse-version=0.0';
+
+/**
+ * Yields a directory as an uncompressed archive. On Linux, it has extended attributes, ACLs and the holes of sparse files, and a tree
+ * that has not changed gives the same bytes again.
  * @param subdirectory the name of a directory in `directory`, which then is the archive's root. A link to elsewhere is refused.
  * @returns what `tar` says about files that changed while they were read; empty if none did
  * @throws OperatingError `ARCHIVE_FAILED`
  */
-export async function* packTree(
+export function packTree(
   directory: string,
   signal: AbortSignal,
   subdirectory?: string,
 ): AsyncGenerator<Buffer, string> {
-  const flags = isLinux ? '--format=gnu --sort=name --warning=no-file-ignored' : '';
+  return pack(directory, isLinux ? `${walkFlags} ${paxFlags} ${attributeFlags}` : '', signal, subdirectory);
+}
+
+/**
+ * A SHA-256 checksum of a tree's names, contents, owners, modes, links and modification times, which is the same for a copy on another
+ * file system. That of `packTree`'s archive is not: each file system has its own size of holes, and its own order of attributes.
+ * @throws OperatingError `ARCHIVE_FAILED`
+ */
+export async function checksumTree(directory: string, signal: AbortSignal): Promise<string> {
+  const hash = createHash('sha256');
+  for await (const chunk of pack(directory, isLinux ? `${walkFlags} --format=gnu` : '', signal)) hash.update(chunk);
+  return hash.digest('hex');
+}
+
+async function* pack(
+  directory: string,
+  flags: string,
+  signal: AbortSignal,
+  subdirectory?: string,
+): AsyncGenerator<Buffer, string> {
   // The check comes after the `cd`, so that a pod can't swap the directory for a link in between.
   const enter = `cd -P "./$1" 2>/dev/null && [ .. -ef "$0" ] || { echo "there is no directory $1 at its top" >&2; exit 2; };`;
   const script = `${subdirectory === undefined ? '' : enter} exec tar --numeric-owner ${flags} -cf - .`;
@@ -49,16 +81,20 @@ export async function* packTree(
 export interface Unpacking {
   /** Resolves when `tar` has taken the bytes. @throws OperatingError `ARCHIVE_FAILED` */
   write(bytes: Uint8Array): Promise<void>;
-  /** @throws OperatingError `ARCHIVE_FAILED`, also for an archive that ends between two files */
-  finish(): Promise<void>;
+  /**
+   * @returns what `tar` says about the extended attributes and ACLs that it could not set; empty if it has set all
+   * @throws OperatingError `ARCHIVE_FAILED`, also for an archive that ends between two files
+   */
+  finish(): Promise<string>;
   /** Resolves when `tar` has exited, for whatever reason. */
   readonly ended: Promise<unknown>;
 }
 
 /** Unpacks an uncompressed archive. @param directory must be empty, and nothing else may write to it */
 export function unpackTree(directory: string, signal: AbortSignal): Unpacking {
-  // GNU tar accepts an archive that was cut between two files, but with this option it says how the archive ended.
-  const tar = startIn(directory, `exec tar --numeric-owner ${isLinux ? '--block-number' : ''} -xpf -`, signal);
+  // GNU tar accepts an archive that was cut between two files, but with `--block-number` it says how the archive ended.
+  const flags = isLinux ? `--block-number ${attributeFlags} --warning=none --warning=xattr-write` : '';
+  const tar = startIn(directory, `exec tar --numeric-owner ${flags} -xpf -`, signal);
   const ending = readTail(tar.stdout);
   markHandled(ending);
   const checkExit = async (): Promise<void> => {
@@ -75,6 +111,8 @@ export function unpackTree(directory: string, signal: AbortSignal): Unpacking {
       tar.stdin.end();
       await checkExit();
       if (isLinux && !(await ending).includes('** Block of NULs **')) throw failure('the archive is incomplete');
+      const { messages } = await tar.ended;
+      return messages.includes('extended attribute') ? messages : '';
     },
     ended: Promise.allSettled([tar.ended]),
   };
@@ -97,6 +135,16 @@ export async function measureTree(
   const [, firstLength, kibibytes] = /^(\d+)\n\s*(\d+)/.exec(output) ?? [];
   if (kibibytes === undefined) throw failure(messages);
   return { bytes: Number(kibibytes) * 1024, hasFiles: firstLength !== '0' };
+}
+
+const blockBytes = 512;
+
+/** Whether an archive from `packTree` has only its root directory. @param start its first bytes: more than that directory's headers */
+export function isEmptyArchive(start: Buffer): boolean {
+  const hasPaxHeader = start.toString('latin1', 156, 157) === 'x';
+  const paxBlocks = hasPaxHeader ? 1 + Math.ceil(parseInt(start.toString('latin1', 124, 136), 8) / blockBytes) : 0;
+  const afterRoot = start.subarray((paxBlocks + 1) * blockBytes);
+  return afterRoot.length > 0 && afterRoot.every((byte) => byte === 0);
 }
 
 function failure(messages: string): OperatingError {

@@ -1,12 +1,15 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  appendFileSync,
   linkSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
   readdirSync,
+  statSync,
   symlinkSync,
+  truncateSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -14,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { codeOf } from '@flotilla/base';
-import { measureTree, packTree, removeTree, unpackTree } from '@flotilla/linux';
+import { checksumTree, isEmptyArchive, measureTree, packTree, removeTree, unpackTree } from '@flotilla/linux';
 import t, { type Test } from 'tap';
 
 const skip = process.platform !== 'linux' && 'needs Linux';
@@ -31,10 +34,10 @@ function directories(t: Test): (name: string, files?: Readonly<Record<string, st
   };
 }
 
-async function unpack(directory: string, archive: Buffer): Promise<void> {
+async function unpack(directory: string, archive: Buffer): Promise<string> {
   const tar = unpackTree(directory, signal);
   await tar.write(archive);
-  await tar.finish();
+  return tar.finish();
 }
 
 void t.test('a tree that was unpacked gives the same archive again', { skip }, async (t) => {
@@ -69,9 +72,66 @@ void t.test(
 
 void t.test('an archive that was cut between two files is refused', { skip }, async (t) => {
   const make = directories(t);
-  const archive = await buffer(packTree(make('volume', { a: 'a', b: 'b' }), signal));
-  // The directory's header, and one file's header and content.
-  await t.rejects(unpack(make('copy'), archive.subarray(0, 3 * 512)), /the archive is incomplete/);
+  const archive = await buffer(packTree(make('volume', { a: 'first', b: 'second' }), signal));
+  const endOfFirstFile = archive.indexOf('first') + 512;
+  await t.rejects(unpack(make('copy'), archive.subarray(0, endOfFirstFile)), /the archive is incomplete/);
+});
+
+void t.test('a sparse file keeps its holes, and the checksum does not depend on them', { skip }, async (t) => {
+  const make = directories(t);
+  const [volume, copy, dense] = [make('volume', { disk: 'start' }), make('copy'), make('dense')];
+  truncateSync(join(volume, 'disk'), 8 * 2 ** 20);
+  appendFileSync(join(volume, 'disk'), 'end');
+  const archive = await buffer(packTree(volume, signal));
+  t.ok(archive.length < 2 ** 20);
+  t.ok(archive.equals(await buffer(packTree(volume, signal))), 'a second archive has the same bytes');
+  await unpack(copy, archive);
+  t.ok(statSync(join(copy, 'disk')).blocks * 512 < 2 ** 20);
+  execFileSync('cp', ['-a', '--sparse=never', `${volume}/.`, dense]);
+  const checksum = await checksumTree(volume, signal);
+  t.same([await checksumTree(copy, signal), await checksumTree(dense, signal)], [checksum, checksum]);
+  appendFileSync(join(copy, 'disk'), '!');
+  t.not(await checksumTree(copy, signal), checksum);
+});
+
+/** An archive of one file with these extended attributes. Node can't set any, so they are written into the pax header. */
+function archiveWithAttributes(source: string, attributes: Readonly<Record<string, Buffer>>): Buffer {
+  const placeholder = (value: Buffer, index: number): string => 'XYZ'.charAt(index).repeat(value.length);
+  const entries = Object.entries(attributes);
+  const options = entries.map(([name, value], i) => `--pax-option=SCHILY.xattr.${name}:=${placeholder(value, i)}`);
+  const archive = execFileSync('tar', ['--format=posix', ...options, '-cf', '-', 'file'], { cwd: source });
+  for (const [i, [, value]] of entries.entries()) value.copy(archive, archive.indexOf(`=${placeholder(value, i)}`) + 1);
+  return archive;
+}
+
+void t.test('extended attributes and ACLs are kept, except those of a machine', { skip }, async (t) => {
+  const make = directories(t);
+  // The version, and then the entries of the owner, the group, the mask and the others.
+  const acl = Buffer.from('0200000001000600ffffffff04000400ffffffff10000400ffffffff20000400ffffffff', 'hex');
+  const attributes = {
+    'user.note': Buffer.from('kept'),
+    'system.posix_acl_access': acl,
+    'security.label': Buffer.from('any'),
+  };
+  const [source, volume] = [make('source', { file: '' }), make('volume')];
+  t.equal(await unpack(volume, archiveWithAttributes(source, attributes)), '');
+  const archive = await buffer(packTree(volume, signal));
+  t.ok(archive.includes('user.note=kept'));
+  t.ok(archive.includes(acl));
+  t.notOk(execFileSync('tar', ['--xattrs', '-cf', '-', 'file'], { cwd: volume }).includes('security.label'));
+  const invalid = archiveWithAttributes(source, { 'system.posix_acl_access': Buffer.from('no ACL') });
+  t.match(await unpack(make('refusing'), invalid), /posix_acl_access/, 'an attribute that is lost is reported');
+});
+
+void t.test('the archive of an empty directory is recognized', { skip }, async (t) => {
+  const make = directories(t);
+  const [empty, withFile] = [make('empty'), make('with file', { file: '' })];
+  // Only a time with a fraction needs a pax header.
+  for (const seconds of [1_000, 1_000.5]) {
+    for (const directory of [empty, withFile]) utimesSync(directory, seconds, seconds);
+    t.ok(isEmptyArchive(await buffer(packTree(empty, signal))));
+    t.notOk(isEmptyArchive(await buffer(packTree(withFile, signal))));
+  }
 });
 
 void t.test('a hostile archive writes nothing outside its directory', { skip }, async (t) => {

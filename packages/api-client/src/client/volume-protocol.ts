@@ -16,13 +16,16 @@ export interface VolumeAnswers {
   readonly users: { readonly podUids: readonly string[] };
   /** Sends `directory`, or its `subdirectory`, as a tar archive in data frames. `changes` describes the files that changed while they were read. */
   readonly read: { readonly sha256: string; readonly changes: string };
+  /** A checksum of the files of `directory`, which does not depend on the file system. */
+  readonly checksum: { readonly sha256: string };
   /** Takes the piece of a tar archive that begins at `offset`, for a `directory` that does not exist yet. */
   readonly write: Record<string, never>;
   /**
-   * Ends an archive whose checksum is `sha256`. Once its files are on the disk, `directory` exists. With `verify`, the files are
-   * archived again first, which must give the same checksum.
+   * Ends an archive whose checksum is `sha256`. Once its files are on the disk, `directory` exists. With `verify`, the result
+   * of `checksum` for the original, the files must give the same result and have all their extended attributes. Otherwise
+   * `lostAttributes` describes the attributes that could not be set.
    */
-  readonly finish: { readonly hasFiles: boolean };
+  readonly finish: { readonly hasFiles: boolean; readonly lostAttributes: string };
   /** Deletes `directory`, or what has been written for it. */
   readonly remove: Record<string, never>;
 }

@@ -106,8 +106,8 @@ export async function* download(
 
 export interface Upload extends Copy {
   readonly archive: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
-  /** For an archive from `download`: the kubelet checks that the unpacked files give the same archive again. */
-  readonly verifies: boolean;
+  /** The directory that the archive was downloaded from, if the kubelet must verify that the unpacked files are an exact copy of it. */
+  readonly original?: Copy | undefined;
 }
 
 /**
@@ -116,8 +116,16 @@ export interface Upload extends Copy {
  */
 export async function upload(
   context: QuietContext,
-  { node, directory, archive, verifies }: Upload,
+  { node, directory, archive, original }: Upload,
 ): Promise<VolumeAnswers['finish']> {
+  // This comes first, because the target discards an upload that is idle for as long as a large checksum takes.
+  const expected =
+    original &&
+    (await askKubelet(context, {
+      node: original.node,
+      operation: 'checksum',
+      query: { directory: original.directory },
+    }));
   const hash = createHash('sha256');
   let offset = 0;
   for await (const body of inPieces(archive)) {
@@ -126,7 +134,7 @@ export async function upload(
     offset += body.length;
   }
   if (offset === 0) throw new OperatingError('VOLUME_TRANSFER_FAILED', 'the archive is empty');
-  const query = { directory, sha256: hash.digest('hex'), ...(verifies && { verify: 'true' }) };
+  const query = { directory, sha256: hash.digest('hex'), ...(expected && { verify: expected.sha256 }) };
   return askKubelet(context, { node, operation: 'finish', query });
 }
 

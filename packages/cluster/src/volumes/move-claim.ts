@@ -79,9 +79,9 @@ async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> 
         `was written to on node ${source.node} during the move, although its pods are stopped:\n${changes}`,
       );
     };
-    const hasData = source.state === 'present';
-    const archive = hasData ? download(hold.context, source, refuseChanges) : emptyArchive();
-    await switchCopy(hold, { claim, node: to, archive, verifies: hasData, replaced: source, needsFiles: false });
+    const original = source.state === 'present' ? source : undefined;
+    const archive = original ? download(hold.context, original, refuseChanges) : emptyArchive();
+    await switchCopy(hold, { claim, node: to, archive, original, replaced: source, needsFiles: false });
     context.report(`the copy is verified, and the claim's pods now start on node ${to}`);
   } finally {
     await hold.release();

@@ -6,7 +6,7 @@ import { type ClaimName, type VolumeContext, unusable } from './context.ts';
 import { download } from './kubelet-calls.ts';
 
 /**
- * Yields an uncompressed tar archive with the owners that pods see. Equal files give equal bytes. The iteration ends normally only after
+ * Yields an uncompressed tar archive with the owners that pods see. Unchanged files give the same bytes. The iteration ends normally only after
  * the kubelet has confirmed the archive's end and its checksum. Files that changed while they were read are reported as a warning.
  * @param node needed for a claim that has a directory on every node
  * @param subdirectory a directory at the top of the volume, which is archived in its place. Its files must not change meanwhile.

@@ -79,7 +79,7 @@ export async function replaceClaim(
     await hold.stopPods(home === everyNode ? replacement.node : undefined);
     // The pods may have written files in the meantime.
     plan = await planReplacement(hold.context, { claim, volume, replacement });
-    await switchCopy(hold, { ...plan, claim, archive: replacement.archive(hold.context.signal), verifies: false });
+    await switchCopy(hold, { ...plan, claim, archive: replacement.archive(hold.context.signal) });
   } finally {
     await hold.release();
   }

@@ -31,7 +31,7 @@ const replacedAnnotation = 'flotilla.dev/volume-replaced-copy';
 const cleanupTimeoutMs = 20_000;
 const progressMs = 5_000;
 
-export interface Switch extends Pick<Upload, 'archive' | 'verifies'> {
+export interface Switch extends Pick<Upload, 'archive' | 'original'> {
   readonly claim: ClaimName;
   /** The node that gets the data. */
   readonly node: string;
@@ -66,7 +66,7 @@ function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undef
 /** @throws what `upload` and `Hold.commit` throw; the volume is then unchanged. OperatingError `VOLUME_UNCERTAIN` if that is not known. */
 export async function switchCopy(
   hold: Hold,
-  { claim, node, archive, verifies, replaced, needsFiles }: Switch,
+  { claim, node, archive, original, replaced, needsFiles }: Switch,
 ): Promise<void> {
   const { context, volume } = hold;
   // A file name has at most 255 bytes.
@@ -82,8 +82,14 @@ export async function switchCopy(
   };
   let mayBeApplied = false;
   try {
-    const { hasFiles } = await upload(context, { ...copy, archive: withProgress(context, archive), verifies });
+    const { hasFiles, lostAttributes } = await upload(context, {
+      ...copy,
+      archive: withProgress(context, archive),
+      original,
+    });
     if (needsFiles && !hasFiles) throw unusable(claim, 'has files, and the archive has none');
+    if (lostAttributes)
+      context.report(`Warning: some extended attributes or ACLs could not be set:\n${lostAttributes}`);
     mayBeApplied = true;
     await hold.commit({ apply, isApplied });
   } catch (error) {

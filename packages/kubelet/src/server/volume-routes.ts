@@ -25,6 +25,7 @@ interface VolumeCall extends Pick<VolumeService, 'usersOf'> {
 const operations: { readonly [Name in keyof VolumeAnswers]: (call: VolumeCall) => Promise<VolumeAnswers[Name]> } = {
   list: ({ files }) => Promise.resolve(files.list()),
   measure: ({ files, directory, signal }) => files.measure(directory, signal),
+  checksum: ({ files, directory, signal }) => files.checksum(directory, signal),
   users: async ({ usersOf, query }) => ({
     podUids: await usersOf({ namespace: query.get('namespace') ?? '', name: query.get('claim') ?? '' }),
   }),
@@ -35,7 +36,11 @@ const operations: { readonly [Name in keyof VolumeAnswers]: (call: VolumeCall) =
     return {};
   },
   finish: ({ files, directory, query, signal }) =>
-    files.finish(directory, { sha256: query.get('sha256') ?? '', verifies: query.has('verify') }, signal),
+    files.finish(
+      directory,
+      { sha256: query.get('sha256') ?? '', originalChecksum: query.get('verify') ?? undefined },
+      signal,
+    ),
   async remove({ files, directory }) {
     await files.remove(directory);
     return {};

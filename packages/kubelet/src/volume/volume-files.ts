@@ -9,11 +9,12 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, statSync } f
 import { join } from 'node:path';
 import type { VolumeAnswers } from '@flotilla/api-client';
 import { type Clock, type Logger, OperatingError, type Timer, messageOf, syncDirectory } from '@flotilla/base';
-import { type Unpacking, measureTree, packTree, removeTree, syncTree, unpackTree } from '@flotilla/linux';
+import { type Unpacking, checksumTree, measureTree, packTree, removeTree, syncTree, unpackTree } from '@flotilla/linux';
 
 export interface VolumeFiles {
   list(): VolumeAnswers['list'];
   measure(directory: string, signal: AbortSignal): Promise<VolumeAnswers['measure']>;
+  checksum(directory: string, signal: AbortSignal): Promise<VolumeAnswers['checksum']>;
   read(directory: string, send: Send, signal: AbortSignal, subdirectory?: string): Promise<VolumeAnswers['read']>;
   write(directory: string, piece: { readonly offset: number; readonly bytes: Buffer }): Promise<void>;
   finish(directory: string, end: ArchiveEnd, signal: AbortSignal): Promise<VolumeAnswers['finish']>;
@@ -27,7 +28,8 @@ type Send = (bytes: Buffer) => Promise<void>;
 
 interface ArchiveEnd {
   readonly sha256: string;
-  readonly verifies: boolean;
+  /** Given if the files must be an exact copy of a directory with this checksum. */
+  readonly originalChecksum: string | undefined;
 }
 
 export interface VolumeFilesOptions {
@@ -122,6 +124,7 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
       ),
     }),
     measure: (directory, signal) => measureTree(existingPath(directory), signal),
+    checksum: async (directory, signal) => ({ sha256: await checksumTree(existingPath(directory), signal) }),
     async read(directory, send, signal, subdirectory) {
       const answer = await sendArchive(existingPath(directory), send, signal, subdirectory);
       // To `tar`, a directory that is being removed has only lost some files.
@@ -143,20 +146,22 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
         });
       });
     },
-    finish: (directory, { sha256, verifies }, caller) =>
+    finish: (directory, { sha256, originalChecksum }, caller) =>
       advance(directory, async ({ path, tar, hash, abort }) => {
         const signal = AbortSignal.any([caller, abort.signal]);
         if (hash.digest('hex') !== sha256) throw failure('the archive did not arrive as it was sent');
-        await tar.finish();
+        const lostAttributes = await tar.finish();
+        if (originalChecksum !== undefined && lostAttributes !== '')
+          throw failure(`the file system can't hold the files' extended attributes or ACLs:\n${lostAttributes}`);
         await syncTree(path, signal);
-        if (verifies && (await sendArchive(path, () => Promise.resolve(), signal)).sha256 !== sha256)
+        if (originalChecksum !== undefined && (await checksumTree(path, signal)) !== originalChecksum)
           throw failure('the copy differs from the original: the file system may lack a feature that the files need');
         const { hasFiles } = await measureTree(path, signal);
         signal.throwIfAborted();
         renameSync(path, pathOf(directory));
         uploads.delete(directory);
         await syncDirectory(root);
-        return { hasFiles };
+        return { hasFiles, lostAttributes };
       }),
     async remove(directory) {
       await discard(directory);

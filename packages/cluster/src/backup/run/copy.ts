@@ -1,4 +1,5 @@
 /** Copies one stream into the repository during a backup run, and shows its progress. */
+import { isEmptyArchive } from '@flotilla/linux';
 import { type Subject, describeSubject } from '../repository/catalog.ts';
 import { type RunLabel, type StoredStream, confirmStream, storeStream } from '../repository/repository.ts';
 import type { Restic } from '../repository/restic.ts';
@@ -17,7 +18,8 @@ export interface Copy extends StoredStream {
 }
 
 const progressMs = 10_000;
-const tarBlockBytes = 512;
+/** Enough for the headers of a volume's root directory, which include its extended attributes. */
+const headBytes = 128 * 1024;
 
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 
@@ -34,16 +36,14 @@ export async function copyToRepository(
   async function* source(): AsyncGenerator<Uint8Array> {
     head = Buffer.alloc(0);
     for await (const chunk of open(signal)) {
-      if (head.length < 2 * tarBlockBytes)
-        head = Buffer.concat([head, chunk.subarray(0, 2 * tarBlockBytes - head.length)]);
+      if (head.length < headBytes) head = Buffer.concat([head, chunk.subarray(0, headBytes - head.length)]);
       yield chunk;
     }
   }
   try {
     const title = `backing up ${describeSubject(subject)}`;
     const stored = await storeStream(restic, { clusterId, run, subject }, () => showProgress(source(), title, context));
-    // The archive of an empty volume has the header of its root directory, and then the zeros that end every archive.
-    return { ...stored, subject, isEmpty: head.subarray(tarBlockBytes).every((byte) => byte === 0) };
+    return { ...stored, subject, isEmpty: isEmptyArchive(head) };
   } finally {
     ended.abort();
   }
