@@ -92,8 +92,8 @@ void t.test(
     const { client, run, volumes } = await environment(t, 'n2', { [movedFromAnnotation]: 'n1' });
     const namespace = 'default';
     const claim = await client.resource(persistentVolumeClaims).create({
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
       metadata: { namespace, name: 'data' },
       spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } }, volumeName: 'pv' },
     });
@@ -106,8 +106,8 @@ void t.test(
       ['stray', 'n1', [owner]],
     ] as const) {
       await client.resource(pods).create({
-      apiVersion: 'v1',
-      kind: 'Pod',
+        apiVersion: 'v1',
+        kind: 'Pod',
         metadata: { namespace, name, ownerReferences },
         spec: {
           nodeName,
