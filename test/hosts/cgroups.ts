@@ -29,8 +29,16 @@ export function makeCgroup(directory: string): void {
   }
 }
 
-/** A cgroup normally gets the CPU time of one process, however many it has, and starves on a busy machine. */
-export function weighAsProcesses(directory: string, count: number): void {
+/**
+ * Gives a cgroup the CPU share of about ten processes. By default it gets that of one, however many it has, and starves on a busy machine.
+ *
+ * Where the kernel groups the processes of the root cgroup by session (autogroup), all other tests of a run, and the test that drives the
+ * hosts, count as one process together. Ten times their share would starve them whenever the hosts are busy, so the cgroup gets twice.
+ */
+export function weighForHosts(directory: string): void {
+  const autogroup = '/proc/sys/kernel/sched_autogroup_enabled';
+  const isBelowRoot = /^\/sys\/fs\/cgroup(\/cpu(,cpuacct)?)?$/.test(dirname(directory));
+  const count = isBelowRoot && existsSync(autogroup) && readFileSync(autogroup, 'utf8').trim() === '1' ? 2 : 10;
   for (const [file, ofOne] of Object.entries({ 'cpu.shares': 1024, 'cpu.weight': 100 })) {
     if (existsSync(join(directory, file))) writeFileSync(join(directory, file), `${count * ofOne}`);
   }

@@ -15,7 +15,7 @@ import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-c
 import { spawn } from '@flotilla/base/child-process';
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { makeCgroup, ownCgroups, weighAsProcesses } from './cgroups.ts';
+import { makeCgroup, ownCgroups, weighForHosts } from './cgroups.ts';
 import { type Daemon, childOf, commandsIn, sourceFile } from './commands.ts';
 import { buildBusyboxArchive, startContainerd } from './containers.ts';
 import { type Host, type HostOptions, createHost } from './host.ts';
@@ -54,7 +54,7 @@ export async function openHosts(t: Teardown): Promise<Hosts> {
   });
   for (const cgroup of cgroups) {
     makeCgroup(cgroup);
-    weighAsProcesses(cgroup, 10);
+    weighForHosts(cgroup);
   }
   await once(keeper.stdout, 'readable');
   const router = childOf(childOf(keeper.pid));
