@@ -16,7 +16,7 @@ export const databaseClaim = 'data-pg-0';
 const start = '[ -e "$PGDATA/PG_VERSION" ] || echo "$NODE" >>/ledger/empty-starts; exec /entrypoint';
 
 /** Each row is a random id, so a row that only a second writer or a stale copy committed is missing from the database later. */
-const writer = `while sleep 0.5; do
+const writer = `while sleep 1; do
   id=$(cat /proc/sys/kernel/random/uuid)
   psql -q -h 127.0.0.1 -c "create table if not exists rows (id text); insert into rows values ('$id')" 2>/dev/null && echo $id >>/ledger/rows
 done & exec "$@"`;

@@ -84,7 +84,8 @@ export function postgresStatefulSet(name: string, options: PostgresOptions = {})
   const container = {
     name: 'postgres',
     image: postgresImageName,
-    readinessProbe: { exec: { command: ['pg_isready'] }, periodSeconds: 2, timeoutSeconds: 30 },
+    // A readiness probe would go on costing CPU time after the start.
+    startupProbe: { exec: { command: ['pg_isready'] }, periodSeconds: 2, timeoutSeconds: 30, failureThreshold: 300 },
     volumeMounts: [{ name: 'data', mountPath: postgresVolumePath }],
   };
   const preference = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: [preferredNode] }] };
