@@ -141,7 +141,7 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
       ?.replace('name: db }', 'name: other }')
       .replace('claimName: data', 'claimName: restored');
     await flotilla('apply -f -', pod);
-    const remedy = /restored has lost its data.*flotilla volume restore restored.*flotilla volume reset restored/;
+    const remedy = /restored has lost its data.*flotilla volume import restored FILE.*flotilla volume reset restored/;
     await until('the pod has an event', async () => remedy.test(await flotilla('get events')));
     t.match(await flotilla('status'), remedy);
     t.match(await flotilla('volume list'), /data +- +present +[\d.]+ kB +never\n.*restored +- +missing/);

@@ -101,13 +101,19 @@ export function withAnnotations(
   return { ...volume, metadata: { ...volume.metadata, annotations } };
 }
 
-/** Tells the user how to bring back a claim whose data is gone. @param node given for a volume that has a directory on every node */
-export function missingVolumeRemedy(
-  claim: { readonly namespace?: string | undefined; readonly name: string },
-  node: string | undefined,
-): string {
-  const target = `${claim.name} -n ${claim.namespace ?? 'default'}${node === undefined ? '' : ` --node ${node}`}`;
-  return `restore it from a backup with \`flotilla volume restore ${target}\`, or start empty on purpose with \`flotilla volume reset ${target}\``;
+/**
+ * Says what a user can do about a volume whose data is gone. A local cluster has no backups, so there it names an export.
+ * @param node the node that lacks the directory
+ */
+export function missingVolumeRemedy(volume: PersistentVolume, node: string): string {
+  const home = nodeOfVolume(volume);
+  const { namespace = 'default', name = '' } = volume.spec.claimRef ?? {};
+  const flags = `-n ${namespace}${home === everyNode ? ` --node ${node}` : ''}`;
+  const restoring =
+    home === undefined
+      ? `restore it from an export with \`flotilla volume import ${name} FILE ${flags}\``
+      : `restore it from a backup with \`flotilla volume restore ${name} ${flags}\``;
+  return `${restoring}, or start empty on purpose with \`flotilla volume reset ${name} ${flags}\``;
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> | undefined {

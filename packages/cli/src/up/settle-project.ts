@@ -1,5 +1,6 @@
 /** Before `up` starts a cluster: settles which clusters are the project's, and moves those of older versions out of it. */
 import { existsSync } from 'node:fs';
+import { basename } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
 import {
   type Project,
@@ -42,8 +43,13 @@ export async function settleProject(flags: SettleFlags, context: ProgramContext)
   const found = findProjectClusters(path);
   const known = chooseRecord(found, { ...flags, path });
   const project = await claimProject(path, known);
-  if (known && known.path !== path) say(`This project has adopted the clusters of its former path ${known.path}.`);
-  else if (known && known.fingerprint !== project.fingerprint && found.clusters.length > 0)
+  if (known && known.path !== path) {
+    say(`This project has adopted the clusters of its former path ${known.path}.`);
+    if (basename(known.path) !== basename(path))
+      say(
+        'A Compose project is named after its directory. To keep its volumes, put the old name into compose.yaml as `name`.',
+      );
+  } else if (known && known.fingerprint !== project.fingerprint && found.clusters.length > 0)
     say('This directory has replaced an earlier one at the same path, and goes on with the clusters of that path.');
   try {
     writePointer(path, project.id);

@@ -30,7 +30,7 @@ export function whyNotReplaceable(pod: Pod, claimName: string): string | undefin
   if (!owner || owner.kind === 'Node')
     return `is used by pod ${name}, which no controller would recreate: delete the pod first, and create it again afterwards`;
   if (owner.kind === 'Job')
-    return `is used by pod ${name}, whose Job would count its deletion as a failure: wait for the Job ${owner.name}, or suspend it`;
+    return `is used by pod ${name}, whose Job would count its deletion as a failure: wait for the Job ${owner.name}, or suspend it. If it is a Compose service, run \`flotilla compose stop\``;
   return undefined;
 }
 

@@ -103,8 +103,7 @@ export function judgeVolume(volume: PersistentVolume, { nodeName, node, listing 
   const { name: directory = '', wasCreated = true } = directoryOnNode(volume, nodeName) ?? {};
   const found = (state: Finding['state'], problem?: string): Finding => ({ node: nodeName, directory, state, problem });
   const home = nodeOfVolume(volume);
-  const { namespace, name = '' } = volume.spec.claimRef ?? {};
-  const remedy = missingVolumeRemedy({ namespace, name }, home === everyNode ? nodeName : undefined);
+  const remedy = missingVolumeRemedy(volume, nodeName);
   if (home !== undefined && isDeclaredOff(node)) {
     const where = `is stranded on node ${nodeName}, which ${node ? 'is out of service' : 'has been removed'}`;
     return found(
@@ -137,7 +136,10 @@ export async function findVolume(survey: Survey, volume: PersistentVolume, node:
 export async function getClaim({ api, signal }: QuietContext, claim: ClaimName): Promise<PersistentVolumeClaim> {
   const found = await unlessNotFound(api.resource(persistentVolumeClaims).get(claim, { signal }));
   if (!found)
-    throw unusable(claim, 'does not exist: see `flotilla volume list`, or create the PersistentVolumeClaim first');
+    throw unusable(
+      claim,
+      'does not exist: create the PersistentVolumeClaim first, or give its namespace with -n (see `flotilla volume list -A`)',
+    );
   return found;
 }
 

@@ -69,7 +69,7 @@ export function decideMount(volume: PersistentVolume, { nodeName, root, exists }
   const path = join(root ?? dirname((hostPath ?? local)?.path ?? ''), directory.name);
   if (!directory.wasCreated) return { action: exists(path) ? 'await record' : 'create', path };
   if (exists(path)) return { action: 'mount', path };
-  const remedy = missingVolumeRemedy(claim, home === everyNode ? nodeName : undefined);
+  const remedy = missingVolumeRemedy(volume, nodeName);
   return refuse(
     `has lost its data: the directory ${path} is missing. If its disk is not mounted, mount it. Otherwise ${remedy}`,
   );

@@ -46,7 +46,10 @@ const cases: Readonly<Record<string, Case>> = {
   'a volume without a record is not created again': { home: 'a', has: [], expected: missing },
   'a damaged record counts as none': { home: 'a', record: '{"a":', has: [], expected: missing },
   "a record can't name another path": { home: 'a', record: '{"a":"pv_/../../etc"}', has: [], expected: missing },
-  "a local cluster's directory is not created again": { has: [], expected: missing },
+  "a local cluster's directory is not created again, and an export is its remedy": {
+    has: [],
+    expected: { action: 'refuse', reason: /has lost its data.*volume import data FILE -n shop`.*volume reset/ },
+  },
   'an earlier copy is not mounted': { home: 'a', record: '{"a":"pv_1"}', has: ['pv_0'], expected: missing },
   'a volume of another node is not mounted': {
     home: 'b',
