@@ -26,7 +26,8 @@ const files = suite
   ? selectFiles(allTestFiles(), { suite, only: process.env['ONLY'] })
   : named.map((file) => relative(root, resolve(root, file)));
 const cores = availableParallelism();
-const maxJobs = suite ? 3 * cores : Number(first);
+// With more files at once, their clusters miss deadlines on a slow machine.
+const maxJobs = suite ? 2 * cores : Number(first);
 if (!(maxJobs >= 1) || files.length === 0) throw new Error('usage: run.js short|all|full, or run.js JOBS FILE…');
 
 const { SIZE, SEED } = sizeAndSeed(suite, process.env);
