@@ -45,12 +45,21 @@ function preloads(source: string): readonly string[] {
   return modules.flatMap((name) => ['--import', new URL(name, import.meta.url).href]);
 }
 
-/** containerd's CNI plugins add links and routes, turn on forwarding, and cache their results. None of that may reach the machine. */
+/** Returns the prefix of a command that keeps what a test does as root away from the machine. */
 function isolation(source: string): readonly string[] {
-  const isNeeded =
-    process.getuid?.() === 0 && /containerd-(bench|cluster)/.test(readFileSync(resolve(root, source), 'utf8'));
-  const script = 'PATH=$PATH:/usr/sbin ip link set lo up; mount --mkdir -t tmpfs none /var/lib/cni; exec "$@"';
-  return isNeeded ? ['unshare', '--net', '--mount', 'sh', '-ec', script, 'sh'] : [];
+  if (process.getuid?.() !== 0) return [];
+  const text = readFileSync(resolve(root, source), 'utf8');
+  // containerd's CNI plugins add links and routes, turn on forwarding, and cache their results.
+  if (/containerd-(bench|cluster)/.test(text)) {
+    const script = 'PATH=$PATH:/usr/sbin ip link set lo up; mount --mkdir -t tmpfs none /var/lib/cni; exec "$@"';
+    return ['unshare', '--net', '--mount', 'sh', '-ec', script, 'sh'];
+  }
+  // Root's image store is the machine's, and loaded images stay in it for ever.
+  if (text.includes('keepsRoot: true') && text.includes('loadImages(')) {
+    const script = 'own=$(mktemp -d); trap \'rm -rf "$own"\' EXIT; mount --mkdir --bind "$own" /var/lib/flotilla; "$@"';
+    return ['unshare', '--mount', 'sh', '-ec', script, 'sh'];
+  }
+  return [];
 }
 
 /** Returns a function that gives Node's last arguments for a test. */
