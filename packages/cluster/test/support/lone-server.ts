@@ -9,7 +9,7 @@ import { type AdminClients, type Shared, provided, startComponent } from '../../
 import { machineSpec } from '../../dist/config/machine-spec.js';
 import { loadComponent, planComponents } from '../../dist/plan/catalog.js';
 import type { ClusterSpec } from '../../dist/spec.js';
-import type { MachineRecord } from '../../dist/state/machine-record.js';
+import { type MachineRecord, writeMachineRecord } from '../../dist/state/machine-record.js';
 import { type StateDirectory, makeStateDirectory, stateDirectoryAt } from '../../dist/state/state-directory.js';
 
 export type Credential = { readonly token: string } | { readonly cert: string; readonly key: string };
@@ -73,11 +73,23 @@ export async function startLoneServer(): Promise<LoneServer> {
   };
 }
 
-async function specOf({ root }: StateDirectory, port: number): Promise<ClusterSpec> {
+async function specOf(state: StateDirectory, port: number): Promise<ClusterSpec> {
   const settings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
-  const record = { role: 'server', nodeName: 'server', address, tlsSans: [], runtime: { type: 'sandbox' }, settings };
-  const spec = machineSpec(record as unknown as MachineRecord, {
-    stateDirectory: root,
+  const record: MachineRecord = {
+    role: 'server',
+    origin: 'init',
+    isComplete: true,
+    nodeName: 'server',
+    address,
+    interface: 'lo',
+    tlsSans: [],
+    runtime: { type: 'sandbox' },
+    settings,
+  };
+  // The controllers read the record to learn whether they have other replicas.
+  writeMachineRecord(state, record);
+  const spec = machineSpec(record, {
+    stateDirectory: state.root,
     servers: [],
     ownNames: [],
     datastore: undefined,
