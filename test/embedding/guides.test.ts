@@ -31,7 +31,7 @@ t.test('the guides show files as they are, and their links lead somewhere', (t) 
     const shown = [...guide.matchAll(/\]\((\S+)\):\n\n```\w+\n([^]*?)```/g)];
     t.equal(shown.length, guide.match(/```(js|ts|yaml|json|dockerfile)/g)?.length, name);
     for (const [, path = '', code] of shown) t.equal(code, read(path), path);
-    for (const [, path = ''] of guide.matchAll(/\]\(([^)#]+)/g)) t.ok(existsSync(join(guides, path)), path);
+    for (const [, path = ''] of guide.matchAll(/\]\((?!https:)([^)#]+)/g)) t.ok(existsSync(join(guides, path)), path);
   }
   t.end();
 });
