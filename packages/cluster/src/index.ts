@@ -71,7 +71,7 @@ export {
   stateDirectoryAt,
 } from './state/state-directory.ts';
 export { machineTimings } from './config/machine-spec.ts';
-export { tuneForSupervisor } from './components/v8-flags.ts';
+export { tuneForBackup, tuneForSupervisor } from './components/v8-flags.ts';
 export {
   installService,
   mergeKubeconfig,

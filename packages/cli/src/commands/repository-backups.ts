@@ -1,5 +1,6 @@
 /** The commands for backups in a restic repository: `backup schedule`, `now` and `list`, `restore --repository` and `volume restore`. */
 import { OperatingError } from '@flotilla/base';
+import { tuneForBackup } from '@flotilla/cluster';
 import {
   type RepositoryAccess,
   type RepositoryFlags as RequiredFlags,
@@ -85,6 +86,7 @@ export async function schedule(flags: BackupScheduleFlags, program: ProgramConte
 }
 
 export async function now(flags: StateFlags, program: ProgramContext): Promise<void> {
+  tuneForBackup();
   const failures = await maintenance.backUpNow(machineContext(flags, program));
   if (failures.length > 0)
     throw new OperatingError('BACKUP_INCOMPLETE', ['the backup is not complete:', ...failures].join('\n  '));

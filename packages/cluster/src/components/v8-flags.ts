@@ -98,6 +98,14 @@ export function tuneForSupervisor(): void {
   setFlagsFromString(`--heap-growing-percent=${growthPercent.least}`);
 }
 
+/**
+ * A backup passes gigabytes through Buffers, whose memory is freed only when the young generation is collected. A small young generation
+ * is collected often.
+ */
+export function tuneForBackup(): void {
+  for (const flag of ['--optimize-for-size', '--semi-space-growth-factor=1']) setFlagsFromString(flag);
+}
+
 const mebibyte = 1024 ** 2;
 /** A process is busy if its whole heap is collected more often than this. */
 const busyPeriodMs = 60_000;
