@@ -47,6 +47,7 @@ function openShell(t: Test, env: NodeJS.ProcessEnv) {
   });
   // The shell has a process group of its own, and takes its jobs along when it is killed or a command fails.
   shell.stdin.write("trap 'kill -9 0' EXIT\n");
+  shell.stdin.write('PATH="$PWD/node_modules/.bin:$PATH"\n');
   // This runs the same programs as npx, without loading npm each time.
   shell.stdin.write('npx() { "node_modules/.bin/$@"; }\n');
   let output = '';
@@ -149,13 +150,13 @@ t.test('on Flotilla', { skip }, async (t) => {
       return items.filter(({ status }) => status?.containerStatuses?.[0]?.ready).length === 2;
     });
     const [name = ''] = (await leaseHolder(client)).split('_');
-    const log = await run(`npx flotilla logs ${name}`);
+    const log = await run(`flotilla logs ${name}`);
     t.match(log, '"msg":"leading"');
     t.notMatch(log, /"level":"(warn|error)"/, 'its election is fenced, and it lacks no permission');
 
     await client.resource(pods).delete({ namespace: 'default', name });
     await until('another pod leads', async () => !(await leaseHolder(client)).startsWith(name));
-    await run('npx flotilla delete greeting first');
+    await run('flotilla delete greeting first');
     await untilGreeted(client, undefined);
   });
 });
@@ -168,7 +169,7 @@ t.test(
     const client = createApiClient({ server, tls, transport: 'rest' });
     t.teardown(() => client.close());
     const run = openShell(t, { KUBECONFIG: kubeconfig });
-    await run('node install.js; npx flotilla apply -f rbac.yaml -f first-greeting.yaml');
+    await run('node install.js; flotilla apply -f rbac.yaml -f first-greeting.yaml');
     const account = { namespace: 'default', name: 'greeter' };
     const request = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata: account, spec: {} };
     const { status } = (await client.resource(serviceAccounts).subresource('token').create(account, request)) as {
@@ -190,7 +191,7 @@ t.test(
     t.match(read(leaderLogs()[0] ?? ''), 'does not support fencing');
 
     const leader = /_(\d+)_/.exec(await leaseHolder(client))?.[1];
-    await run(`kill ${leader}; wait ${leader}; sed s/Ada/Grace/ first-greeting.yaml | npx flotilla apply -f -`);
+    await run(`kill ${leader}; wait ${leader}; sed s/Ada/Grace/ first-greeting.yaml | flotilla apply -f -`);
     await untilGreeted(client, 'Hello, Grace!');
     t.equal(leaderLogs().length, 2);
     t.match((await client.resource(events).list({ namespace: 'default' })).items, [{ reason: 'Greeted' }]);
