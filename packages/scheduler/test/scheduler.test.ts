@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import {
@@ -195,7 +197,14 @@ t.test('a claim that waits for its first consumer gets a volume that the chosen 
 const examples = join(dirname(fileURLToPath(import.meta.url)), '../../../examples/scheduler-plugin');
 
 t.test('a plugin of one’s own is a module that the configuration names', async (t) => {
-  const { client, run, place } = await cluster(t, await readConfiguration(join(examples, 'scheduler.yaml')));
+  // The example is in TypeScript, so it is compiled next to a copy of its configuration.
+  const directory = t.testdir({
+    'package.json': '{ "type": "module" }',
+    'scheduler.yaml': readFileSync(join(examples, 'scheduler.yaml'), 'utf8'),
+  });
+  const esbuild = join(examples, '../../node_modules/.bin/esbuild');
+  execFileSync(esbuild, [join(examples, 'one-per-rack.ts'), `--outdir=${directory}`, '--log-level=error']);
+  const { client, run, place } = await cluster(t, await readConfiguration(join(directory, 'scheduler.yaml')));
   await run(100);
   for (const [name, rack] of Object.entries({ a: 'r1', b: 'r1', c: 'r2' })) {
     await client.resource(nodes).create(node(name, { labels: { rack } }));
