@@ -86,8 +86,8 @@ t.test('the term ends, and its held writes fail, if a rival has led in between a
   };
   for (const [kind, leadBriefly] of Object.entries(rivals)) {
     await t.test(kind, async (t) => {
-      const world = setUp(t);
-      const { clock, server, start, observedClient } = world;
+      const setting = setUp(t);
+      const { clock, server, start, observedClient } = setting;
       const { link, client } = observedClient();
       const a = await start('a', { client });
       link.isCut = true;
@@ -95,7 +95,7 @@ t.test('the term ends, and its held writes fail, if a rival has led in between a
       const held = write(termClient(a), 'decided-before-the-rival');
       await clock.advance(10);
       t.equal(a.elector.isLeader, false, 'it does not claim to lead while it campaigns');
-      await leadBriefly(world);
+      await leadBriefly(setting);
       link.isCut = false;
       await clock.advance(2000);
       await t.rejects(held, fenced);
