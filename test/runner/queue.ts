@@ -23,20 +23,29 @@ const minIdleCores = 0.6;
 /** These files run whole clusters against real deadlines. At most one runs per core, and lighter files fill the gaps. */
 const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos)\//.test(file);
 
+/**
+ * The five machines of these files need about two cores, which the table of times does not show. With half of that their leaders lose
+ * their leases faster than they can use them, so nothing else runs beside them on a small machine.
+ */
+const needsTwoCores = ({ file }: Job): boolean => file.startsWith('test/chaos/cluster/');
+
 /** The lower bound covers detached processes, whose CPU time is not measured. */
-const cpuShare = ({ usual }: Job): number => Math.min(1, Math.max(0.25, usual.cpuSeconds / usual.wallSeconds || 1));
+function cpuShare(job: Job): number {
+  const { cpuSeconds, wallSeconds } = job.usual;
+  return needsTwoCores(job) ? 2 : Math.min(1, Math.max(0.25, cpuSeconds / wallSeconds || 1));
+}
 
 /** Returns the first of `waiting` that may start now. */
 export function nextJob<J extends Job>(
   waiting: readonly J[],
   { running, idleCores, cores, maxJobs }: Limits & { readonly running: readonly Job[]; readonly idleCores: number },
 ): J | undefined {
-  if (running.length >= maxJobs) return undefined;
+  if (running.length >= maxJobs || (cores <= 2 && running.some(needsTwoCores))) return undefined;
   const admitsSensitive = running.filter(isTimingSensitive).length < cores;
   const job = waiting.find((job) => admitsSensitive || !isTimingSensitive(job));
   if (job === undefined) return undefined;
   const load = [...running, job].reduce((sum, job) => sum + cpuShare(job), 0);
-  return load <= cores || idleCores >= minIdleCores ? job : undefined;
+  return running.length === 0 || load <= cores || idleCores >= minIdleCores ? job : undefined;
 }
 
 /** Resolves to the number of cores that were idle on average during one sample. */
@@ -53,7 +62,9 @@ export async function runQueue<J extends Job>(
   limits: Limits,
   run: (job: J) => Promise<void>,
 ): Promise<void> {
-  const waiting = jobs.toSorted((a, b) => b.usual.wallSeconds - a.usual.wallSeconds);
+  const waiting = jobs.toSorted(
+    (a, b) => Number(needsTwoCores(b)) - Number(needsTwoCores(a)) || b.usual.wallSeconds - a.usual.wallSeconds,
+  );
   const running = new Map<J, Promise<unknown>>();
   let idleCores = 0;
   while (waiting.length > 0) {

@@ -43,6 +43,16 @@ t.test('a file starts if its CPU share fits or the machine idles', async (t) => 
   t.equal(nextJob([cluster, busy], { ...machine, running: [cluster, cluster] }), busy, 'one cluster per core');
 });
 
+t.test('the chaos test of five machines starts first, and has a machine of two cores to itself', async (t) => {
+  const [chaos, longer] = [job('test/chaos/cluster/chaos.long.test.ts', 10, 1), job('longer', 20, 1)];
+  const machine = { running: [chaos], idleCores: 2, maxJobs: 4 };
+  t.equal(nextJob([longer], { ...machine, cores: 2 }), undefined);
+  t.equal(nextJob([longer], { ...machine, cores: 4 }), longer);
+  const started: Job[] = [];
+  await runQueue([longer, chaos], { cores: 1, maxJobs: 2 }, async (job) => void started.push(job));
+  t.same(started, [chaos, longer]);
+});
+
 t.test('a time-out is a multiple of the usual time, at least a minute, and longer on a slow machine', async (t) => {
   const table = new Map([job('quick', 2), job('slow', 100)].map(({ file, usual }) => [file, usual]));
   const usual = (file: string) => usualTimes(file, table, 'small');
