@@ -18,12 +18,13 @@ export interface Kubectl {
 /** Errors of an election in the store, which an overloaded machine can cause at any time. */
 const transientError = /etcdserver: |ServiceUnavailable|unable to handle the request/;
 
-/** kubectl on a server, by default in {@link namespace}. A command may run twice. */
-export function kubectlOn(server: Host, inNamespace = namespace): Kubectl {
+/** kubectl on a server, by default in {@link namespace}, with `flags` before each command. A command may run twice. */
+export function kubectlOn(server: Host, inNamespace = namespace, ...flags: readonly string[]): Kubectl {
   const argv = [
     kubernetesProgram('kubectl'),
     `--kubeconfig=${stateDirectory}/kubeconfig`,
     `--namespace=${inNamespace}`,
+    ...flags,
   ];
   const run = async (args: readonly string[], input = ''): Promise<string> => {
     let output = '';

@@ -1,0 +1,13 @@
+/** Attacks on the promise to a cluster's administrator in `docs/security.md`. Each module has its own tenants, and leaves the machines as it found them. */
+import t from 'tap';
+import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { missingTools } from '../support/tools.ts';
+import { startTenantCluster } from './tenants/cluster.ts';
+import { testRights } from './tenants/rights.ts';
+
+const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc');
+
+void t.test('tenants on a server with the sandbox and a worker with containerd', { skip }, async (t) => {
+  const cluster = await startTenantCluster(await openHosts(t));
+  await testRights(t, cluster);
+});
