@@ -1,0 +1,214 @@
+/** Builds the object of a shape at any size. */
+import { type Kind, type KubeObject, type Model, type Schema, applyMergePatch, decodeObject } from '@flotilla/api';
+import { isRecord } from '@flotilla/base';
+import { acceptedObject } from '../hostile/forge-objects.ts';
+import { shortName } from './collections.ts';
+import { besides, items, structs } from './valid-values.ts';
+
+/**
+ * - `valid`: distinct items that the API server accepts.
+ * - `duplicate`: one valid item, over and over.
+ * - `invalid`: items whose texts and numbers are all wrong.
+ * - `long-names`: invalid items in an object whose names grow with their number, because an error may repeat a name for each item.
+ */
+export type Items = 'valid' | 'duplicate' | 'invalid' | 'long-names';
+
+/** One collection that grows. */
+export interface GrownPart {
+  /** A path of `findCollections`. The collections around it have one item, which leads to it. */
+  readonly path: string;
+  /** The path of a collection around `path`. If given, that one grows instead, and each of its items has one item of its own at `path`. */
+  readonly along?: string;
+}
+
+export interface Shape {
+  readonly kind: Kind;
+  /** Such as `Pod spec.containers[].env, valid`. */
+  readonly name: string;
+  readonly parts: readonly GrownPart[];
+  readonly items: Items;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Small valid objects of the kinds that `acceptedObject` lacks. */
+const otherBases: Readonly<Record<string, Fields>> = {
+  CustomResourceDefinition: {
+    metadata: { name: 'grown.example.com' },
+    spec: {
+      group: 'example.com',
+      scope: 'Namespaced',
+      names: { plural: 'grown', kind: 'Grown' },
+      versions: [structs['CustomResourceDefinitionVersion']?.(0)],
+    },
+  },
+  APIService: {
+    metadata: { name: 'v1.grown.example.com' },
+    spec: { group: 'grown.example.com', version: 'v1', groupPriorityMinimum: 1, versionPriority: 1 },
+  },
+  Binding: { target: { name: 'n' } },
+  TokenReview: { spec: { token: 't' } },
+  SelfSubjectRulesReview: { spec: { namespace: 'default' } },
+  SelfSubjectAccessReview: { metadata: {}, spec: { resourceAttributes: {} } },
+  SubjectAccessReview: { metadata: {}, spec: { user: 'u', resourceAttributes: {} } },
+  LocalSubjectAccessReview: {
+    metadata: { namespace: 'default' },
+    spec: { user: 'u', resourceAttributes: { namespace: 'default' } },
+  },
+};
+
+/**
+ * Returns the object as a client would send it, named `grown`, in the namespace `default`. Its items share no memory.
+ * @param base a valid object to start from. Default: a small one of the kind.
+ */
+export function growObject(shape: Shape, size: number, base?: object): KubeObject {
+  const { kind, parts } = shape;
+  let object: unknown = base ?? { ...acceptedObject(kind, 'grown'), ...otherBases[kind.kind] };
+  for (const { path, along } of parts) {
+    const growth = { size, items: shape.items, stepsLeft: stepsOf(path).length - stepsOf(along ?? path).length };
+    object = grow({ schema: kind.model, field: '', index: 0 }, object, stepsOf(path), growth);
+  }
+  const grown = JSON.parse(JSON.stringify(object)) as KubeObject;
+  if (shape.items !== 'long-names') return grown;
+  return { ...grown, metadata: { ...grown.metadata, name: longName(size) } };
+}
+
+const stepsOf = (path: string): readonly string[] => path.replaceAll('[]', '.[]').split('.');
+const longName = (size: number): string => 'n'.repeat(16 * size);
+
+interface Place {
+  readonly schema: Schema;
+  /** As in `Collection`. */
+  readonly field: string;
+  /** The number of the item that this place lies in. */
+  readonly index: number;
+}
+
+interface Growth {
+  readonly size: number;
+  readonly items: Items;
+  /** The number of steps that are left of the path at the collection that grows. */
+  readonly stepsLeft: number;
+}
+
+function grow(place: Place, value: unknown, steps: readonly string[], growth: Growth): unknown {
+  const { schema, index } = place;
+  const [step, ...rest] = steps;
+  if (schema.type === 'list' || schema.type === 'map') return growCollection(place, value, steps, growth);
+  const struct = value ?? validValue(place);
+  if (step === undefined || schema.type !== 'model' || !isRecord(struct)) return struct;
+  const inner = schema.fields[step];
+  if (!inner) throw new Error(`${schema.name} has no field ${step}`);
+  const field = `${shortName(schema)}.${step}`;
+  const others = besides.find(([pattern]) => pattern.test(field))?.[1];
+  const whole = others ? (applyMergePatch(struct, others) as Fields) : struct;
+  const name =
+    growth.items === 'long-names' && growth.stepsLeft === 0 && 'name' in schema.fields
+      ? { name: longName(growth.size) }
+      : {};
+  const grown = grow({ schema: inner.schema, field, index }, whole[step], rest, growth);
+  return { ...whole, ...name, [step]: grown };
+}
+
+function growCollection(place: Place, value: unknown, steps: readonly string[], growth: Growth): unknown {
+  const { schema, field } = place;
+  if (schema.type !== 'list' && schema.type !== 'map') return value;
+  const itemSchema = schema.type === 'list' ? schema.items : schema.values;
+  const isGrown = steps.length === growth.stepsLeft;
+  const row = items.find(([pattern]) => pattern.test(field))?.[1];
+  const itemAt = (index: number, present: unknown): unknown => {
+    const itemPlace = { schema: itemSchema, field: `${field}[]`, index: growth.items === 'duplicate' ? 0 : index };
+    const fresh = validValue(itemPlace, row);
+    const item = isRecord(fresh) && isRecord(present) ? { ...fresh, ...present } : fresh;
+    if (steps.length > 0) return grow(itemPlace, present ?? item, steps.slice(1), growth);
+    return isWrong(growth) ? spoiled(item, index) : item;
+  };
+  const indexes = isGrown ? Array.from({ length: growth.size }, (_, index) => index) : [place.index];
+  if (schema.type === 'list') {
+    const present: readonly unknown[] = Array.isArray(value) ? value : [];
+    const kept = (at: number): unknown => (growth.items === 'duplicate' && isGrown ? undefined : present[at]);
+    return [...indexes.map((index, at) => itemAt(index, kept(at))), ...present.slice(indexes.length)];
+  }
+  const present = isRecord(value) ? value : {};
+  const prefix = `${steps.length === 0 && isWrong(growth) ? '-!' : ''}${isResourceList(place) ? 'example.com/r' : 'k'}`;
+  const entries = indexes.map((index) => [prefix + index, itemAt(index, present[prefix + index])] as const);
+  return { ...present, ...Object.fromEntries(entries) };
+}
+
+function isWrong(growth: Growth): boolean {
+  return growth.items === 'invalid' || growth.items === 'long-names';
+}
+
+function isResourceList({ schema, field }: Place): boolean {
+  return (schema.type === 'map' && schema.values.type === 'quantity') || field.endsWith('ResourceStatuses');
+}
+
+const plainScalars: Readonly<Record<string, unknown>> = {
+  boolean: true,
+  quantity: '1',
+  bytes: 'aGk=',
+  time: '2026-01-01T00:00:00Z',
+  microTime: '2026-01-01T00:00:00.000000Z',
+  duration: '1s',
+};
+
+function validValue(place: Place, row?: (index: number) => unknown): unknown {
+  const { schema, index } = place;
+  if (schema.type === 'model') return validStruct(schema, place, row ?? structs[shortName(schema)]);
+  if (row) return row(index);
+  if (schema.type === 'list') return [validValue({ ...place, schema: schema.items })];
+  if (schema.type === 'map') return {};
+  if (['int32', 'int64', 'double', 'intOrString'].includes(schema.type)) return index + 1;
+  return plainScalars[schema.type] ?? `v${index}`;
+}
+
+const requiredFields = new WeakMap<Model, readonly (readonly [string, Schema])[]>();
+
+function validStruct(model: Model, place: Place, row: ((index: number) => unknown) | undefined): Fields {
+  const required =
+    requiredFields.get(model) ??
+    Object.entries(model.fields).flatMap(([name, field]) => (field.required ? [[name, field.schema] as const] : []));
+  requiredFields.set(model, required);
+  const given = Object.entries(row?.(place.index) ?? {}).filter(([name]) => name in model.fields);
+  const struct: Record<string, unknown> = Object.fromEntries(given);
+  for (const [name, schema] of required) struct[name] ??= validValue({ ...place, schema });
+  return struct;
+}
+
+/** Makes each text and number wrong. Texts that the decoder parses stay, because it would stop at the first one. */
+function spoiled(value: unknown, index: number): unknown {
+  if (typeof value === 'number') return -1 - index;
+  if (typeof value === 'string') return /^(?:1|1s|1Gi|aGk=|2026-.*)$/u.test(value) ? value : `-!/../${index}`;
+  if (Array.isArray(value)) return value.map((item) => spoiled(item, index));
+  if (!isRecord(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, spoiled(inner, index)]));
+}
+
+export interface Admitted {
+  /** In the version of its kind, with defaults, a uid and a resourceVersion. */
+  readonly object: KubeObject;
+  /** Empty if the API server would accept the object. */
+  readonly errors: readonly string[];
+}
+
+/** Returns what the API server would store after a create and a write of the status, without its admission plugins. */
+export function admitObject(kind: Kind, sent: KubeObject): Admitted {
+  const { resource } = kind;
+  const given = resource.defaults(kind.toStored(decodeObject(kind, sent).object));
+  const identity = { uid: 'uid-of-grown', creationTimestamp: '2026-01-01T00:00:00Z' };
+  const created = resource.strategy.prepareForCreate({ ...given, metadata: { ...given.metadata, ...identity } });
+  const isStored = resource.verbs.includes('get');
+  // Reviews have no name, and ephemeral containers come through a subresource, with the rules of other containers.
+  const errors = resource
+    .validate(created)
+    .filter(({ field, message }) => (isStored || field !== 'metadata.name') && !message.endsWith('set on create'));
+  const stored = { ...created, metadata: { ...created.metadata, resourceVersion: '1' } };
+  const hasStatus = 'status' in sent && resource.subresources.some(({ name }) => name === 'status');
+  const status: unknown = { ...Reflect.get(stored, 'status'), ...Reflect.get(given, 'status') };
+  const reported = { ...stored, status };
+  const last = hasStatus
+    ? resource.strategy.prepareForStatusUpdate(reported, stored, identity.creationTimestamp)
+    : stored;
+  const all = [...errors, ...(hasStatus ? resource.validateStatusUpdate(last, stored) : [])];
+  return { object: kind.fromStored(last), errors: all.map(({ field, message }) => `${field}: ${message}`) };
+}
