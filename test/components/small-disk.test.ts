@@ -10,7 +10,7 @@ import { type Brain, brainSettings, startBrain } from '@flotilla/brain';
 import { type TestClient, connect, planCluster, startMember, until } from '@flotilla/brain/test/support/cluster';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type OpenDatabase, type RowChange, type ValueWriter, openDiskDatabase } from '@flotilla/store';
-import { connectService, kvService, openChannel } from '@flotilla/wire';
+import { connectService, kvService, openChannel, largestMessageBytes } from '@flotilla/wire';
 import t from 'tap';
 import { type SmallDisk, mountSmallDisk, needsMount } from '../chaos/testbed/small-disk.ts';
 
@@ -39,7 +39,7 @@ t.test('a member outlives a full disk under load, and nothing acknowledged is lo
     const brain = await startBrain({ settings });
     brain.stopped.catch((error: Error) => t.fail(`it stopped: ${error.message}`));
     await brain.ready;
-    const channel = openChannel({ target });
+    const channel = openChannel({ target, maxReceiveBytes: largestMessageBytes });
     return { brain, channel, kv: connectService(channel, kvService) };
   };
   const acknowledged = new Map<string, number>();

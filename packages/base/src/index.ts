@@ -31,6 +31,7 @@ export { OperatingError, codeOf, markHandled, messageOf } from './errors.ts';
 export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';
 export { type JsonObject, isRecord, listOf, textOf } from './is-record.ts';
+export { countInterimResponses, limitInterimResponses } from './limits/interim-responses.ts';
 export { type BudgetLease, connectionBudget, createConnectionBudget } from './net/connection-budget.ts';
 export {
   type Dial,

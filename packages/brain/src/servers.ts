@@ -45,10 +45,7 @@ import { localClient } from './services/local-client.ts';
 import { lockHandlers } from './services/lock.ts';
 import { maintenanceHandlers } from './services/maintenance.ts';
 import { messageOverheadBytes, watchHandlers } from './services/watch.ts';
-import { peerService } from './transport/peer-service.ts';
-
-/** No message between members is larger. */
-const maxPeerMessageBytes = 256 * 1024 * 1024;
+import { maxPeerMessageBytes, peerService } from './transport/peer-service.ts';
 
 export interface Servers {
   readonly client: RpcServer;

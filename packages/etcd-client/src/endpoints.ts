@@ -20,6 +20,7 @@ import {
   maintenanceService,
   openChannel,
   watchService,
+  largestMessageBytes,
 } from '@flotilla/wire';
 import { type ClusterPin, createClusterPin } from './cluster-pin.ts';
 
@@ -77,7 +78,7 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
   const { logger, randomness } = options;
   const channels = parseEndpoints(options.endpoints, options.tls).map(({ name, target, tls }) => ({
     name,
-    channel: openChannel(tls ? { target, tls } : { target }),
+    channel: openChannel({ target, maxReceiveBytes: largestMessageBytes, ...(tls && { tls }) }),
   }));
   const pin = options.pinsCluster ? createClusterPin() : undefined;
   const endpoints = channels.map(({ name, channel }) => connectEndpoint(name, channel, pin));

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
-import { connectService, kvService, leaseService, openChannel } from '@flotilla/wire';
+import { connectService, kvService, leaseService, openChannel, largestMessageBytes } from '@flotilla/wire';
 import { createStore } from '@flotilla/store';
 import { answerOf, comparable, expectedOf, ourAnswer, withOneAnswer } from './support/differential.ts';
 import { hasEtcd, startEtcd } from './support/etcd.ts';
@@ -23,7 +23,7 @@ t.test('of several faults of a request it tells the one that a real etcd tells',
 
 async function compare(t: Test, drawn: fc.Arbitrary<OperationAt>, count: number): Promise<void> {
   const etcd = await startEtcd();
-  const channel = openChannel({ target: etcd.target });
+  const channel = openChannel({ target: etcd.target, maxReceiveBytes: largestMessageBytes });
   t.teardown(async () => {
     channel.close();
     await etcd.stop();

@@ -19,6 +19,7 @@ import { callStreaming } from './grpc/client-streaming.ts';
 import { callUnary } from './grpc/client-unary.ts';
 import type { BidiMethod, Method, ServerStreamMethod, ServiceTable, UnaryMethod } from './rpc/service.ts';
 import { RpcError, StatusCode } from './rpc/status.ts';
+import { defaultMaxReceiveBytes } from './rpc/message-size.ts';
 
 /** The gRPC client implementations: `@grpc/grpc-js`, and Flotilla's own. */
 export const grpcEngines = ['grpc-js', 'builtin'] as const;
@@ -37,7 +38,7 @@ interface ChannelSettings {
   readonly target: string;
   /** Absent: clear text. */
   readonly tls?: ChannelTls | ChannelContext;
-  /** Largest message accepted, bytes. Default: unlimited. */
+  /** Largest message accepted, in bytes, also after decompression. Default: 4 MiB. */
   readonly maxReceiveBytes?: number;
   /** Largest pause between attempts to connect again, milliseconds. Default: 1,000. */
   readonly maxReconnectBackoffMs?: number;
@@ -80,7 +81,7 @@ export type ServiceClient<T extends ServiceTable> = { readonly [K in keyof T]: C
 export function openChannel(options: ChannelOptions): Channel {
   const { target, tls } = options;
   const authority = target.startsWith('unix:') ? 'localhost' : target;
-  const maxReceiveBytes = options.maxReceiveBytes ?? Infinity;
+  const maxReceiveBytes = options.maxReceiveBytes ?? defaultMaxReceiveBytes;
   const calls = new CallChannel({
     scheme: tls ? 'https' : 'http',
     authority,

@@ -28,6 +28,7 @@ export { type ClientStream, type StreamOptions, openStream } from './grpc/client
 export { type WireInteger, clampInteger, fromId, fromUnsignedId, toId, toSafeInteger } from './integers.ts';
 export { isTlsSocket, oneHandshake, shownCertificate } from './sockets/tls-socket.ts';
 export { createReflectionHandler, reflectionServices } from './reflection.ts';
+export { largestMessageBytes } from './rpc/message-size.ts';
 export { pushFormOf, runPushed } from './rpc/push-form.ts';
 export type { CallObserver, RpcServer, RpcServerOptions } from './rpc/server.ts';
 export { type RpcServerKind, createRpcServer, rpcServerKinds } from './server.ts';

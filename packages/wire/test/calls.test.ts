@@ -259,10 +259,13 @@ for (const engine of grpcEngines) {
     t.equal(seen[1], '60000m');
   });
 
-  t.test(`${engine}: responses have no size limit unless one is set`, async (t) => {
+  t.test(`${engine}: messages are limited to 4 MiB unless another limit is set`, async (t) => {
     const { kv, port } = await serve(t, 'flotilla', echo, { engine });
     const value = Buffer.alloc(5 * 1024 * 1024);
     t.equal((await kv.Put({ value })).prev_kv?.value?.length, value.length);
+    const usual = connect(t, { target: `127.0.0.1:${port}` });
+    await t.resolves(usual.Put({ value: value.subarray(0, 4_000_000) }));
+    t.equal(await statusOf(usual.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
     const limited = connect(t, { target: `127.0.0.1:${port}`, maxReceiveBytes: 1024 });
     t.equal(await statusOf(limited.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
     await t.resolves(limited.Put({}));

@@ -18,6 +18,7 @@ import {
   openStream,
   pushed,
   rpcServerKinds,
+  largestMessageBytes,
 } from '@flotilla/wire';
 import { Flag, FrameType, block, data, frame, message, settings, words } from './support/raw-client.ts';
 import { type Teardown, deferred } from './support/rpc-fixture.ts';
@@ -48,6 +49,7 @@ async function listen(test: Teardown, onSocket: (socket: Socket) => void): Promi
 
 async function serve(test: Teardown, kind: RpcServerKind, handlers: Handlers<typeof frames>): Promise<Served> {
   const server = createRpcServer(kind, {
+    maxReceiveBytes: largestMessageBytes,
     onBug: (_path, error) => {
       throw error;
     },
@@ -80,6 +82,7 @@ function open(test: Teardown, port: number, extra: Extra = {}): Opened {
   let wanted = Infinity;
   let wake = (): void => undefined;
   const stream = openStream({
+    maxReceiveBytes: largestMessageBytes,
     host: '127.0.0.1',
     port,
     method: exchange,

@@ -9,6 +9,7 @@ import {
   kvService,
   pushed,
   watchService,
+  largestMessageBytes,
 } from '@flotilla/wire';
 import {
   ErrorCode,
@@ -199,7 +200,7 @@ t.test('requests that are begun and never finished are bounded over all streams'
 });
 
 t.test('memory for a message grows with what has come, not with what was announced', async (t) => {
-  const connection = open(t);
+  const connection = open(t, { options: { maxReceiveBytes: largestMessageBytes } });
   connection.send(hello);
   const before = process.memoryUsage().arrayBuffers;
   for (let i = 0; i < 500; i++) {

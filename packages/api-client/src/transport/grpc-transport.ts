@@ -10,6 +10,7 @@ import {
   isRpcError,
   openChannel,
   resourcesService,
+  largestMessageBytes,
 } from '@flotilla/wire';
 import { OperatingError } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
@@ -52,7 +53,7 @@ type WireEvent = flotilla.v1.IWatchEvent;
 type WireWrite = flotilla.v1.ICreateRequest & flotilla.v1.IPatchRequest & flotilla.v1.IDeleteRequest;
 
 export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTransportOptions): Transport {
-  const channel = openChannel({ target, engine, ...(tls && { tls }) });
+  const channel = openChannel({ target, engine, maxReceiveBytes: largestMessageBytes, ...(tls && { tls }) });
   const resources = connectService(channel, resourcesService);
   const scope = createCallScope();
   const credentials = (): Pick<RpcOptions, 'metadata'> =>

@@ -6,6 +6,7 @@ import {
   flotillaLeaseService,
   openChannel,
   resourcesService,
+  largestMessageBytes,
 } from '@flotilla/wire';
 import type { Identity } from './certificates.ts';
 import type { TestCluster } from './cluster.ts';
@@ -20,6 +21,7 @@ export interface GrpcClient {
 export function grpcClient(cluster: TestCluster, identity: Identity | undefined, server = cluster.server): GrpcClient {
   const channel = openChannel({
     target: server.address,
+    maxReceiveBytes: largestMessageBytes,
     tls: { ca: cluster.authority.ca, serverName: 'localhost', ...identity },
   });
   return {

@@ -5,6 +5,7 @@ import { type Channel, openChannel } from '@flotilla/wire';
 import type { CallerTls } from '../tls/caller-tls.ts';
 import type { Credentials } from '../tls/credentials.ts';
 import type { PeerAddress } from './peer-link.ts';
+import { maxPeerMessageBytes } from './peer-service.ts';
 
 export class PeerDialer {
   readonly #peer: Omit<PeerAddress, 'id'>;
@@ -54,7 +55,8 @@ export class PeerDialer {
   #open(credentials: Credentials | undefined): Channel {
     const { host, port } = this.#peer;
     const target = `${host.includes(':') ? `[${host}]` : host}:${port}`;
-    return openChannel({ target, ...(this.#tls && credentials && { tls: this.#tls.channelContext(credentials) }) });
+    const tls = credentials && this.#tls?.channelContext(credentials);
+    return openChannel({ target, maxReceiveBytes: maxPeerMessageBytes, ...(tls && { tls }) });
   }
 
   #checkTls(): void {

@@ -77,3 +77,6 @@ export function readHello(context: CallContext): Hello | string {
   if (peerUrls.some((url) => urlProblem(url) !== undefined)) return 'the peer sent no peer URLs';
   return { clusterId, from, to, lastIndex, peerUrls };
 }
+
+/** No message between members is larger. */
+export const maxPeerMessageBytes = 256 * 1024 * 1024;

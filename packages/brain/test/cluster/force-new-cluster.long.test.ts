@@ -5,7 +5,7 @@ import { sampled } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { OperatingError } from '@flotilla/base';
 import { type Files, brainSettings, createSystemFiles, startBrain } from '@flotilla/brain';
-import { fromUnsignedId, openChannel, toId } from '@flotilla/wire';
+import { fromUnsignedId, openChannel, toId, largestMessageBytes } from '@flotilla/wire';
 import {
   type MemberPlan,
   type MemberProcess,
@@ -34,7 +34,9 @@ async function started(t: Test, ...plans: readonly MemberPlan[]): Promise<readon
   const members = plans.map((plan) => {
     const process = spawnMember(plan);
     const target = `127.0.0.1:${plan.clientPort}`;
-    const client = clientOf(openChannel({ target, maxReconnectBackoffMs: 100, keepaliveMs: 3_600_000 }));
+    const client = clientOf(
+      openChannel({ target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 100, keepaliveMs: 3_600_000 }),
+    );
     t.teardown(async () => {
       client.close();
       await stopProcess(process);
@@ -254,7 +256,9 @@ t.test('a start that is cut short anywhere is made good by the next one', async 
     );
     // Without the flag it is of the old cluster, or of the new one, and takes part in that as ever.
     const plain = await startMember(survivorPlan);
-    const client = clientOf(openChannel({ target: `127.0.0.1:${survivorPlan.clientPort}` }));
+    const client = clientOf(
+      openChannel({ target: `127.0.0.1:${survivorPlan.clientPort}`, maxReceiveBytes: largestMessageBytes }),
+    );
     const { memberCount } = plain.status();
     seen.add(memberCount === 1 ? 'alone' : 'not alone');
     if (memberCount === 1) await plain.ready;

@@ -20,6 +20,7 @@ import {
   maintenanceService,
   openChannel,
   watchService,
+  largestMessageBytes,
 } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 
@@ -104,7 +105,7 @@ export interface TestClient {
 
 export function connect(target: string): TestClient {
   // No pings: a member that a test stops for a while must not lose its clients.
-  return clientOf(openChannel({ target, keepaliveMs: 3_600_000 }));
+  return clientOf(openChannel({ target, maxReceiveBytes: largestMessageBytes, keepaliveMs: 3_600_000 }));
 }
 
 export function clientOf(channel: Channel): TestClient {

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isFullSize } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { BrainOptionValues } from '@flotilla/brain';
-import { fromUnsignedId, openChannel, toId } from '@flotilla/wire';
+import { fromUnsignedId, openChannel, toId, largestMessageBytes } from '@flotilla/wire';
 import {
   type ClusterPlan,
   type MemberPlan,
@@ -41,7 +41,8 @@ export class LiveCluster {
     if (running) running.process = process;
     // Members go away again and again: a client must not wait long before it tries one again.
     const target = `127.0.0.1:${member.clientPort}`;
-    const client = (): TestClient => clientOf(openChannel({ target, maxReconnectBackoffMs: 100 }));
+    const client = (): TestClient =>
+      clientOf(openChannel({ target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 100 }));
     const started = running ?? { plan: member, process, client: client() };
     this.members.set(member.name, started);
     return started;

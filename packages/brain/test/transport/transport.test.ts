@@ -10,7 +10,7 @@ import {
   startGrpcTransport,
 } from '@flotilla/brain';
 import type { Message } from '@flotilla/raft';
-import { createRpcServer } from '@flotilla/wire';
+import { createRpcServer, largestMessageBytes } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 
 /** One end of a transport, and what it was told. */
@@ -63,7 +63,7 @@ async function openEnd(options: {
     },
     answer: (_from, question) => Promise.resolve(Buffer.from(question).reverse()),
   };
-  const grpc = createRpcServer('flotilla');
+  const grpc = createRpcServer('flotilla', { maxReceiveBytes: largestMessageBytes });
   grpc.add(peerService, peerHandlers({ clusterId, self: id, receiver, onReceived: () => undefined }));
   const front: PortMux = await openPortMux({
     place: { host: '127.0.0.1', port },

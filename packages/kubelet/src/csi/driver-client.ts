@@ -28,15 +28,13 @@ export interface DriverClient {
 const callTimeoutMs = 120_000;
 /** Go's servers disconnect a client that pings more often than every 5 minutes. */
 const keepaliveMs = 600_000;
-/** Go's default. */
-const maxReceiveBytes = 4 << 20;
 
 export async function withService<T extends ServiceTable, R>(
   socket: string,
   table: T,
   use: (client: ServiceClient<T>) => Promise<R>,
 ): Promise<R> {
-  const channel = openChannel({ target: `unix:${socket}`, keepaliveMs, maxReceiveBytes });
+  const channel = openChannel({ target: `unix:${socket}`, keepaliveMs });
   try {
     return await use(connectService(channel, table));
   } finally {

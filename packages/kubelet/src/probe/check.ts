@@ -1,4 +1,5 @@
 /** Runs one probe or lifecycle hook: `httpGet`, `tcpSocket`, `exec` and `grpc`. */
+import type { Socket } from 'node:net';
 import {
   type Container,
   type GRPCAction,
@@ -40,8 +41,13 @@ export type CheckResult =
   | { readonly success: true; readonly warning?: string }
   | { readonly success: false; readonly message: string };
 
-/** The output of a command is read up to here, for messages. */
+/**
+ * The output of a command is read up to here, for messages. It also limits a gRPC health response, which has two bytes:
+ * with gRPC's usual 4 MiB, the probes of one pod could keep the kubelet's only thread busy decoding.
+ */
 const outputMaxBytes = 10 * 1024;
+/** For all frames of a gRPC probe's connection together. */
+const connectionMaxBytes = 128 * 1024;
 
 export type RunHook = (hook: LifecycleHandler, request: CheckRequest) => Promise<CheckResult>;
 
@@ -80,7 +86,9 @@ async function checkExec(command: readonly string[], target: CheckTarget): Promi
   const request = { container_id: containerId, cmd: command, timeout: timeoutMs / 1000 };
   const { exit_code: exitCode, stdout, stderr } = await runtime.execSync(request, { signal });
   if (exitCode === 0) return { success: true };
-  const output = Buffer.concat([stdout, stderr]).toString('utf8', 0, outputMaxBytes).trim();
+  const output = Buffer.concat([stdout, stderr], Math.min(stdout.length + stderr.length, outputMaxBytes))
+    .toString()
+    .trim();
   return { success: false, message: output === '' ? `command exited with code ${exitCode}` : output };
 }
 
@@ -101,7 +109,7 @@ async function checkGrpc({ port, service = '' }: GRPCAction, target: CheckTarget
   const timeoutMessage = `timeout: health rpc did not complete within ${target.timeoutMs / 1000}s`;
   const status = await withinTime(target, timeoutMessage, async (signal) => {
     const socket = await target.dial(address, { signal });
-    const channel = openChannel({ target: name, connect: () => socket });
+    const channel = openChannel({ target: name, connect: () => limitInput(socket), maxReceiveBytes: outputMaxBytes });
     try {
       const metadata = { 'user-agent': userAgent };
       return (await connectService(channel, healthService).Check({ service }, { signal, metadata })).status;
@@ -113,6 +121,15 @@ async function checkGrpc({ port, service = '' }: GRPCAction, target: CheckTarget
   const statuses = grpc.health.v1.HealthCheckResponse.ServingStatus;
   if (status === statuses.SERVING) return { success: true };
   return { success: false, message: `service unhealthy (responded with "${statuses[status]}")` };
+}
+
+/** A pod chooses its probe's timeout, and could send frames without any message for all that time. */
+function limitInput(socket: Socket): Socket {
+  let bytes = 0;
+  return socket.on('data', (chunk: Buffer) => {
+    bytes += chunk.length;
+    if (bytes > connectionMaxBytes) socket.destroy(new Error(`the server sent more than ${connectionMaxBytes} bytes`));
+  });
 }
 
 async function checkHttp(action: HTTPGetAction, target: CheckTarget): Promise<CheckResult> {

@@ -5,7 +5,7 @@ import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import type { HTTPGetAction } from '@flotilla/api';
-import { OperatingError, type Dial, underHttps } from '@flotilla/base';
+import { OperatingError, type Dial, underHttps, limitInterimResponses } from '@flotilla/base';
 
 export interface HttpGet {
   readonly action: HTTPGetAction;
@@ -122,7 +122,7 @@ function send(request: typeof httpRequest, options: RequestOptions): Promise<Htt
       response.once('end', finish);
       response.once('error', finish);
     });
-    call.on('error', reject);
+    limitInterimResponses(call).on('error', reject);
     call.end();
   });
 }

@@ -15,11 +15,13 @@ export interface CriClient {
 
 /** containerd disconnects clients that ping more often than every 5 minutes. A local socket needs no pings. */
 const keepaliveMs = 600_000;
+/** The limit of Kubernetes' kubelet, and the largest message that containerd sends by default. */
+const maxReceiveBytes = 16 << 20;
 
 /** @param endpoint e.g. `unix:///run/containerd/containerd.sock` */
 export function openCriClient(endpoint: string): CriClient {
   const target = endpoint.replace(/^unix:\/\//, 'unix:');
-  const channel: Channel = openChannel({ target, keepaliveMs });
+  const channel: Channel = openChannel({ target, keepaliveMs, maxReceiveBytes });
   return {
     runtime: connectService(channel, runtimeService),
     images: connectService(channel, imageService),

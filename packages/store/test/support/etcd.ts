@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { connectService, maintenanceService, openChannel } from '@flotilla/wire';
+import { connectService, maintenanceService, openChannel, largestMessageBytes } from '@flotilla/wire';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 
 const binary = process.env['ETCD_PATH'] ?? '/usr/bin/etcd';
@@ -42,7 +42,7 @@ export async function startEtcd(extraFlags: readonly string[] = []): Promise<Rea
     await exited;
     await rm(directory, { recursive: true, force: true });
   };
-  const channel = openChannel({ target, maxReconnectBackoffMs: 100 });
+  const channel = openChannel({ target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 100 });
   try {
     const maintenance = connectService(channel, maintenanceService);
     const { version } = await maintenance.Status({}, { waitForReady: true, timeoutMs: 60_000 });

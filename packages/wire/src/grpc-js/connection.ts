@@ -65,7 +65,7 @@ export class GrpcJsConnection implements CallConnection {
       'grpc.use_local_subchannel_pool': 1,
       'grpc.keepalive_time_ms': keepaliveMs,
       'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
-      'grpc.max_receive_message_length': maxReceiveBytes === Infinity ? -1 : maxReceiveBytes,
+      'grpc.max_receive_message_length': maxReceiveBytes,
       'grpc-node.flow_control_window': flowControlWindowBytes,
     });
     // grpc-js has no connect timeout of its own.

@@ -5,6 +5,8 @@ import type { RpcServer, RpcServerOptions } from '../rpc/server.ts';
 import type { Handlers, ServiceTable } from '../rpc/service.ts';
 import { library } from './library.cts';
 import { mountService } from './mount.ts';
+import { defaultMaxReceiveBytes } from '../rpc/message-size.ts';
+import { defaultLimits } from '../http2/limits.ts';
 
 export class GrpcJsServer implements RpcServer {
   readonly #options: RpcServerOptions;
@@ -18,11 +20,9 @@ export class GrpcJsServer implements RpcServer {
     this.#options = options;
     const { Server, ServerCredentials } = library();
     this.#server = new Server({
-      'grpc.max_receive_message_length': options.maxReceiveBytes ?? -1,
+      'grpc.max_receive_message_length': options.maxReceiveBytes ?? defaultMaxReceiveBytes,
       'grpc.max_send_message_length': -1,
-      ...(options.maxConcurrentStreams !== undefined && {
-        'grpc.max_concurrent_streams': options.maxConcurrentStreams,
-      }),
+      'grpc.max_concurrent_streams': options.maxConcurrentStreams ?? defaultLimits.maxConcurrentStreams,
       'grpc.keepalive_time_ms': options.keepaliveMs ?? 2 * 3600 * 1000,
       'grpc.keepalive_timeout_ms': options.keepaliveTimeoutMs ?? 20_000,
     });

@@ -13,6 +13,7 @@ import { isTlsSocket } from '../sockets/tls-socket.ts';
 import { type AnswerTaker, cancelledByCaller, openCall } from './answer.ts';
 import { handshakeTimeoutMs } from './call-connection.ts';
 import { callHead } from './call-head.ts';
+import { defaultMaxReceiveBytes } from '../rpc/message-size.ts';
 
 export interface StreamOptions<ReqIn, Res> {
   readonly host: string;
@@ -26,7 +27,7 @@ export interface StreamOptions<ReqIn, Res> {
   readonly metadata?: Readonly<Record<string, string>>;
   /** Ends the stream with CANCELLED. */
   readonly signal?: AbortSignal;
-  /** Largest message accepted, bytes. Default: unlimited. */
+  /** Largest message accepted, in bytes, also after decompression. Default: 4 MiB. */
   readonly maxReceiveBytes?: number;
   /** Idle time before the server is pinged, in milliseconds. Default: 10,000. */
   readonly keepaliveMs?: number;
@@ -81,7 +82,7 @@ class StreamCaller<ReqIn, Res> implements ClientStream<ReqIn>, AnswerTaker {
   constructor(options: StreamOptions<ReqIn, Res>) {
     this.#options = options;
     const { host, port, method, metadata, signal, keepaliveMs = 10_000, keepaliveTimeoutMs = 10_000 } = options;
-    this.maxReceiveBytes = options.maxReceiveBytes ?? Infinity;
+    this.maxReceiveBytes = options.maxReceiveBytes ?? defaultMaxReceiveBytes;
     const socket = options.socket ?? net.connect({ host, port, noDelay: true });
     const limits = { ...defaultLimits, keepaliveMs, keepaliveTimeoutMs, handshakeTimeoutMs };
     const scheme = isTlsSocket(socket) ? 'https' : 'http';

@@ -4,6 +4,7 @@ import { RpcError, StatusCode } from '../rpc/status.ts';
 import { toRpcError } from './answers.ts';
 import { Deadlines } from './deadlines.ts';
 import type { MountedMethod } from './methods.ts';
+import { defaultMaxReceiveBytes } from '../rpc/message-size.ts';
 
 export class CallHost {
   readonly deadlines = new Deadlines();
@@ -13,7 +14,7 @@ export class CallHost {
   readonly #onBug: RpcServerOptions['onBug'];
 
   constructor(options: RpcServerOptions) {
-    this.maxReceiveBytes = options.maxReceiveBytes ?? Infinity;
+    this.maxReceiveBytes = options.maxReceiveBytes ?? defaultMaxReceiveBytes;
     this.onReceived = options.onReceived;
     this.onSent = options.onSent;
     this.#onBug = options.onBug;

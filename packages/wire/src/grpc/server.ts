@@ -59,7 +59,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
     this.#methods = new MethodTable(options);
     this.#host = new CallHost(options);
     this.#onBug = (error) => options.onBug?.('', error);
-    const { maxReceiveBytes = 0 } = options;
+    const { maxReceiveBytes } = this.#host;
     this.#limits = {
       ...defaultLimits,
       maxConcurrentStreams: options.maxConcurrentStreams ?? defaultLimits.maxConcurrentStreams,

@@ -17,7 +17,7 @@ export interface CallObserver {
 }
 
 export interface RpcServerOptions {
-  /** Largest message accepted, bytes. Default: unlimited. */
+  /** Largest message accepted, in bytes, also after decompression. Default: 4 MiB. */
   readonly maxReceiveBytes?: number;
   /** Maximum number of concurrent calls per connection. Default: 100,000. */
   readonly maxConcurrentStreams?: number | undefined;

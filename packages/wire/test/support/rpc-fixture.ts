@@ -14,6 +14,7 @@ import {
   kvService,
   openChannel,
   watchService,
+  largestMessageBytes,
 } from '@flotilla/wire';
 
 /** As much of a test as a fixture needs. */
@@ -50,13 +51,17 @@ export async function serve(
   { engine = 'builtin', ...options }: RpcServerOptions & { readonly engine?: GrpcEngine } = {},
 ): Promise<Fixture> {
   const bugs: Bug[] = [];
-  const server = createRpcServer(kind, { onBug: (path, error) => void bugs.push({ path, error }), ...options });
+  const server = createRpcServer(kind, {
+    maxReceiveBytes: largestMessageBytes,
+    onBug: (path, error) => void bugs.push({ path, error }),
+    ...options,
+  });
   server.add(kvService, handlers.kv ?? {});
   server.add(watchService, handlers.watch ?? {});
   const listener = createServer({ noDelay: true }, (socket) => server.accept(socket));
   await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
   const { port } = listener.address() as AddressInfo;
-  const channel = openChannel({ target: `127.0.0.1:${port}`, engine });
+  const channel = openChannel({ target: `127.0.0.1:${port}`, maxReceiveBytes: largestMessageBytes, engine });
   test.teardown(async () => {
     channel.close();
     listener.close();

@@ -18,12 +18,18 @@ import {
   maintenanceService,
   openChannel,
   watchService,
+  largestMessageBytes,
 } from '@flotilla/wire';
 
 export type Client = ReturnType<typeof connect>;
 
 export function connect(target: string, tls?: ChannelTls) {
-  const channel = openChannel({ target, keepaliveMs: 3_600_000, ...(tls && { tls }) });
+  const channel = openChannel({
+    target,
+    maxReceiveBytes: largestMessageBytes,
+    keepaliveMs: 3_600_000,
+    ...(tls && { tls }),
+  });
   return {
     target,
     kv: connectService(channel, kvService),
