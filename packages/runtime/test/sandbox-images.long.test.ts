@@ -130,6 +130,14 @@ await t.test(
       bench.start('reader:1', { command, mounts: [{ ...whole, image_sub_path: 'out' }] }),
       /escapes the volume/,
     );
+    for (let descriptor = 3; descriptor < 10; descriptor++) {
+      const start = bench.start('reader:1', { command, mounts, working_dir: `/proc/self/fd/${descriptor}` });
+      await test.rejects(
+        start,
+        /chdir to cwd|failed to create \/proc/,
+        `descriptor ${descriptor} of the init program is no working directory`,
+      );
+    }
   },
 );
 

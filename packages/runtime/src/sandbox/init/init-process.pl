@@ -119,10 +119,20 @@ sub reopen_null {
   call('dup3', fileno $null, fileno $_, 0) for @streams;
 }
 
+# Close-on-exec comes too late: the working directory, the program and its interpreter are looked up before that, and a path below
+# /proc/self/fd would lead into a directory that an earlier step has opened (CVE-2024-21626). Only the report's pipe stays open.
+# close_range needs Linux 5.9. Without it the loop covers twice what the 256 volumes of a pod can leave open.
+sub close_descriptors {
+  my $first = $report ? 1 + fileno $report : 3;
+  try_call('close_range', $first, 0xffffffff, 0) and return;
+  try_call('close', $_) for $first .. 1023;
+}
+
 # The directory is entered only now: with more privileges, /proc/1/root could lead out of the container.
 sub execute {
   my ($directory, $search_path, @argv) = @_;
   reopen_null();
+  close_descriptors();
   chdir $directory or die "chdir to cwd (\"$directory\") failed: $!\n";
   my @candidates = $argv[0] =~ m{/} ? $argv[0] : map { "$_/$argv[0]" } grep { length } split /:/, $search_path;
   my ($program) = grep { -f && -x } @candidates;

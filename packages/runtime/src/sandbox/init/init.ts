@@ -19,6 +19,8 @@ const scripts = {
 const syscalls: readonly Syscall[] = [
   'capget',
   'capset',
+  'close',
+  'close_range',
   'dup3',
   'execve',
   'keyctl',

@@ -51,6 +51,8 @@ const numbers = {
   clock_settime64: [none, 404, none, 404],
   clone: [56, 120, 220, 120],
   clone3: [435, 435, 435, 435],
+  close: [3, 6, 57, 6],
+  close_range: [436, 436, 436, 436],
   delete_module: [176, 129, 106, 129],
   dup3: [292, 330, 24, 358],
   execve: [59, 11, 221, 11],
