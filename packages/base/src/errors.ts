@@ -14,8 +14,12 @@ export class OperatingError extends Error {
   }
 }
 
-/** The message of any thrown value. */
+/** The message of any thrown value. `JSON.parse` quotes the text around a fault, which may be a credential, so that part is left out. */
 export function messageOf(thrown: unknown): string {
+  if (thrown instanceof SyntaxError && thrown.message.endsWith(' is not valid JSON')) {
+    const character = /^Unexpected token ('.')/su.exec(thrown.message)?.[1];
+    return character === undefined ? 'invalid JSON' : `invalid character ${character} in JSON`;
+  }
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 

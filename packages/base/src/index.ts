@@ -28,6 +28,7 @@ export { crc32, crc32FromTables } from './disk/crc32.ts';
 export { followFile } from './disk/follow-file.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
 export { OperatingError, codeOf, markHandled, messageOf } from './errors.ts';
+export { redact } from './observability/redact.ts';
 export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';
 export { type JsonObject, isRecord, listOf, textOf } from './is-record.ts';

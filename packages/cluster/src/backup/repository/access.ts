@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseEnv } from 'node:util';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, messageOf, redact } from '@flotilla/base';
 
 export interface RepositoryAccess {
   /** An absolute path, or a location in restic's syntax, such as `sftp:user@host:/path` or `s3:host/bucket`. */
@@ -58,9 +58,7 @@ export function isDirectory(location: string): boolean {
 /** Removes the password, the secret variables and the passwords of URLs from a text that is shown or logged. */
 export function redactSecrets(text: string, { password, env }: Pick<RepositoryAccess, 'password' | 'env'>): string {
   const variables = Object.entries(env).filter(([name]) => /KEY|SECRET|TOKEN|PASSWORD|SAS/.test(name));
-  return [password, ...variables.map(([, value]) => value)]
-    .filter((secret) => secret !== '')
-    .reduce((rest, secret) => rest.replaceAll(secret, '***'), redactUrls(text));
+  return redact(redactUrls(text), [password, ...variables.map(([, value]) => value)]);
 }
 
 export function redactUrls(text: string): string {

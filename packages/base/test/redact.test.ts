@@ -1,0 +1,25 @@
+import t from 'tap';
+import { messageOf, redact } from '@flotilla/base';
+
+void t.test('a secret is removed in each of its spellings', (t) => {
+  const cases: readonly (readonly [text: string, secrets: readonly (string | undefined)[], result: string])[] = [
+    ['login hunter2 failed: hunter2', ['hunter2'], 'login *** failed: ***'],
+    ['invalid header "Bearer a\\nb"', ['a\nb'], 'invalid header "Bearer ***"'],
+    ['wrong password hunter2.', ['hunter2\n'], 'wrong password ***.'],
+    ['GET /?password=a%26b', ['a&b'], 'GET /?password=***'],
+    ['Basic dXNlcjpwYXNz', ['user:pass'], 'Basic ***'],
+    ['key-and-more', ['key', 'key-and-more'], '***'],
+    ['nothing to hide', ['', undefined], 'nothing to hide'],
+  ];
+  for (const [text, secrets, result] of cases) t.equal(redact(text, secrets), result, text);
+  t.end();
+});
+
+void t.test('the message of a JSON syntax error does not quote the text around the fault', (t) => {
+  for (const text of ['hunter2', '{"password":hunter2}', `["${'x'.repeat(50)}", "hunter2",, "${'y'.repeat(50)}"]`]) {
+    const error = t.throws(() => JSON.parse(text) as unknown, SyntaxError);
+    t.match(messageOf(error), /^invalid character '.' in JSON$/);
+  }
+  t.equal(messageOf(new Error('"x" is not valid JSON')), '"x" is not valid JSON');
+  t.end();
+});
