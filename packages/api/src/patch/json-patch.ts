@@ -38,9 +38,7 @@ function operationsOf(patch: unknown): Operation[] {
   }
   const bad = patch.findIndex((operation) => !isOperation(operation));
   if (bad >= 0)
-    throw badRequest(
-      `error decoding patch: operation ${bad} is not a JSON patch operation: ${JSON.stringify(patch[bad])}`,
-    );
+    throw badRequest(`error decoding patch: operation ${bad} has an unknown op, or lacks a valid path, from or value`);
   return patch.filter(isOperation);
 }
 

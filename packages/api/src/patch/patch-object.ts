@@ -63,8 +63,10 @@ function patched<T extends KubeObject>(
 }
 
 /** A patch that can't be applied is answered as an invalid field named `patch`, as kube-apiserver does. */
-function invalidPatch(body: string, detail: string): ApiError {
-  return invalidObject({ group: '', kind: '' }, '', [invalid('patch', body, detail)]);
+function invalidPatch<T>({ type, body }: PatchRequest<T>, detail: string): ApiError {
+  // The message goes into the audit log.
+  const shown = type.kind === 'Secret' ? '<secret contents redacted>' : body;
+  return invalidObject({ group: '', kind: '' }, '', [invalid('patch', shown, detail)]);
 }
 
 /** Applies a patch and decodes the result. `fieldValidation` decides how unknown fields are handled. */
@@ -76,19 +78,19 @@ export function patchObject<T extends KubeObject>(request: PatchRequest<T>): Dec
   const patch = parsePatch(body);
   request.screen?.(patch);
   const value = patched(request, mediaType, patch);
-  const { object, strictProblems: unknown } = decodePatched(type, value, body);
+  const { object, strictProblems: unknown } = decodePatched(request, value);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };
   const duplicates = duplicateKeys(body).map((path) => `duplicate field ${JSON.stringify(path)}`);
   const strictProblems = [...duplicates, ...unknown];
   if (fieldValidation === 'Strict' && strictProblems.length > 0)
-    throw invalidPatch(body, strictDecodingText(strictProblems));
+    throw invalidPatch(request, strictDecodingText(strictProblems));
   return { object, strictProblems };
 }
 
-function decodePatched<T extends KubeObject>(type: BodyType<T>, value: unknown, body: string): Decoded<T> {
+function decodePatched<T extends KubeObject>(request: PatchRequest<T>, value: unknown): Decoded<T> {
   try {
-    return decodeObject(type, value);
+    return decodeObject(request.type, value);
   } catch (error) {
-    throw invalidPatch(body, messageOf(error));
+    throw invalidPatch(request, messageOf(error));
   }
 }

@@ -19,8 +19,19 @@ export async function jsonOfYaml(text: string, maxLength: number): Promise<strin
     checkWritten(value, { left: maxLength }, jsonMaxDepth);
     return JSON.stringify(value) ?? 'null';
   } catch (error) {
-    throw badRequest(`error decoding YAML: ${messageOf(error)}`, error);
+    const problem = error instanceof library.YAMLException ? describeSyntaxError(error) : messageOf(error);
+    throw badRequest(`error decoding YAML: ${problem}`);
   }
+}
+
+/**
+ * The library's message shows the lines around the fault, and quotes an unknown alias or tag, which may be a password that begins with `*`
+ * or `!`. The body may be a Secret, and the message goes into the audit log, so only the position and the kind of fault are kept.
+ */
+function describeSyntaxError({ reason, mark }: Yaml.YAMLException): string {
+  const fault = reason.replace(/ (?:".*"|!<.*>)|: .*/su, '');
+  const position = mark as Yaml.Mark | undefined;
+  return position ? `line ${position.line + 1}, column ${position.column + 1}: ${fault}` : fault;
 }
 
 const tooMuch = 'its aliases stand for too much';
