@@ -135,10 +135,11 @@ void t.test('CSI volumes', { skip }, async (t) => {
     await createWorkload(node, 'unknown', { ...inline, source: { csi: { driver: 'other.test' } } });
     await createWorkload(node, 'not-inline', { ...inline, source: { csi: { driver: 'disk.test' } } });
     const heal = fail('NodePublishVolume', StatusCode.NOT_FOUND);
-    await createWorkload(node, 'failing', inline);
+    const withSecret = { driver: 'scratch.test', nodePublishSecretRef: { name: 'publish' } };
+    await createWorkload(node, 'failing', { ...inline, source: { csi: withSecret } });
     await warned('unknown', /driver name other.test not found in the list of registered CSI drivers/);
     await warned('not-inline', /volume mode "Ephemeral" not supported by driver disk.test/);
-    await warned('failing', /NodePublishVolume failed with NOT_FOUND: injected fault/);
+    await warned('failing', /NodePublishVolume failed with NOT_FOUND: injected fault with \{"key":"\*\*\*"\}/);
     const before = countOf('NodeUnpublishVolume');
     for (const name of ['unknown', 'not-inline', 'failing']) await remove(name);
     for (const name of ['unknown', 'not-inline', 'failing']) await podReaches(node, name, 'gone');

@@ -1,7 +1,7 @@
 /**
  * Two CSI node plugins for tests, written on the published spec. A volume is a directory, and staging and publishing are bind
  * mounts. Arguments: the kubelet's directory, and the driver's own. There each call is appended to `calls`, and a file named
- * `fail-METHOD` makes that method fail with the status code in it.
+ * `fail-METHOD` makes that method fail with the status code in it, and with a message that quotes the call's Secret.
  */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, rmdirSync } from 'node:fs';
@@ -52,7 +52,8 @@ function serve<T extends ServiceTable>(driver: string, socket: string, table: T,
     (request: object, context: CallContext) => {
       appendFileSync(join(own, 'calls'), `${JSON.stringify({ driver, method, request }, plain)}\n`);
       const fault = join(own, `fail-${method}`);
-      if (existsSync(fault)) throw new RpcError(Number(readFileSync(fault, 'utf8')) as StatusCode, 'injected fault');
+      const message = `injected fault with ${JSON.stringify((request as { secrets?: object }).secrets)}`;
+      if (existsSync(fault)) throw new RpcError(Number(readFileSync(fault, 'utf8')) as StatusCode, message);
       return handle(request, context);
     },
   ]);

@@ -11,6 +11,7 @@ import type { RunHook } from '../probe/check.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import type { VolumePaths } from '../volume/pod-volumes.ts';
 import type { ContainerStart, RuntimeConfigs } from './config/runtime-configs.ts';
+import { withoutSecrets } from './config/secret-references.ts';
 import type { ContainerStops } from './container-stops.ts';
 import { type ImagePuller, ensureVolumeImages } from './image-pull.ts';
 
@@ -91,11 +92,11 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
     if (unmounted.length > 0) return { retry: missingImageVolumes.describe(unmounted) };
     try {
       const config = await configs.forContainer({ ...request, ...image, ...volumeImages, sandboxConfig }, signal);
-      const created = await runtime.createContainer({
-        pod_sandbox_id: sandbox.id,
-        config,
-        sandbox_config: sandboxConfig,
-      });
+      const created = await runtime
+        .createContainer({ pod_sandbox_id: sandbox.id, config, sandbox_config: sandboxConfig })
+        .catch((error: unknown) => {
+          throw withoutSecrets(error, container);
+        });
       return created.container_id;
     } catch (error) {
       const reason = createFailures[codeOf(error) ?? ''];
@@ -130,7 +131,8 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
     }
     try {
       await runtime.startContainer({ container_id: created });
-    } catch (error) {
+    } catch (thrown) {
+      const error = withoutSecrets(thrown, container);
       // The runtime reports the container as exited, so the restart policy decides what happens next.
       if (codeOf(error) !== 'CONTAINER_START_FAILED') throw error;
       recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${messageOf(error)}` });

@@ -1,7 +1,7 @@
 /** Pulls a container's image according to its pull policy, with Kubernetes' events and waiting reasons. */
 import type { Container, Pod } from '@flotilla/api';
 import type { ApiClient, EventDraft } from '@flotilla/api-client';
-import { OperatingError, codeOf, messageOf, type Clock } from '@flotilla/base';
+import { OperatingError, codeOf, messageOf, redact, type Clock } from '@flotilla/base';
 import type { AuthConfig, Image, ImageService, PodSandboxConfig } from '@flotilla/cri';
 import {
   type Credentials,
@@ -107,7 +107,7 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
         );
         return pulled.image_ref;
       } catch (error) {
-        failure = error;
+        failure = auth ? withoutCredentials(error, auth) : error;
         if (signal.aborted || codeOf(error) !== 'IMAGE_PULL_FAILED') break;
       }
     }
@@ -129,7 +129,8 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
 
   const pull = async (request: PullRequest): Promise<ImageOutcome> => {
     const { image = '' } = request.container;
-    const key = request.shared?.digest ?? image;
+    // Wrong credentials in one namespace must not delay the pulls of another.
+    const key = `${request.pod.metadata.namespace} ${request.shared?.digest ?? image}`;
     const failed = failures.get(key);
     const sinceMs = clock.monotonicMs() - (failed?.failedAtMs ?? 0);
     if (failed && sinceMs < failed.delayMs) {
@@ -201,6 +202,18 @@ export async function ensureVolumeImages(
     volumeImages.set(name, outcome.imageRef);
   }
   return { volumeImages };
+}
+
+/** A registry or a runtime may quote the credentials that it rejects. */
+function withoutCredentials(error: unknown, auth: AuthConfig): OperatingError {
+  const { username, password, identity_token: identityToken, registry_token: registryToken } = auth;
+  const message = redact(messageOf(error), [
+    password && `${username}:${password}`,
+    password,
+    identityToken,
+    registryToken,
+  ]);
+  return new OperatingError(codeOf(error) ?? 'IMAGE_PULL_FAILED', message);
 }
 
 /** The keys of the two Secret types that hold a Docker config. */

@@ -23,14 +23,24 @@ export function graceSecondsOf({ spec }: Pod): number {
 
 export const defaultGraceSeconds = 30;
 
+/** Matches `$$` and `$(NAME)`. */
+const referencePattern = /\$(?:\$|\(([^)]*)\))/g;
+
+/** After the last `)`, each `$(` would make the pattern search the whole rest. */
+const endOfReferences = (text: string): number => text.lastIndexOf(')') + 1;
+
+/** Returns the names of the variables that {@link expand} would look up. */
+export function referencedVariables(text: string): string[] {
+  return [...text.slice(0, endOfReferences(text)).matchAll(referencePattern)].flatMap(([, name]) => name ?? []);
+}
+
 /**
  * Expands `$(NAME)` in a command, argument or value. An undefined variable is left as is, and `$$` escapes `$`.
  * @param spend is charged for the values that are inserted
  */
 export function expand(text: string, variables: ReadonlyMap<string, string>, spend = execBudget('values')): string {
-  // After the last `)`, each `$(` would make the pattern search the whole rest.
-  const end = text.lastIndexOf(')') + 1;
-  const expanded = text.slice(0, end).replaceAll(/\$(?:\$|\(([^)]*)\))/g, (whole, name: string | undefined) => {
+  const end = endOfReferences(text);
+  const expanded = text.slice(0, end).replaceAll(referencePattern, (whole, name: string | undefined) => {
     if (name === undefined) return '$';
     spend(variables.get(name)?.length ?? 0);
     return variables.get(name) ?? whole;

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
 import { codeOf } from '@flotilla/base';
 import { type Mount, parseEntry } from '@flotilla/cri';
+import { withheldErrorMessage } from '../container/config/secret-references.ts';
 import { containerOf } from './pod-spec.ts';
 import { identityOf } from './pod-identity.ts';
 import type { ContainerView } from './pod-view.ts';
@@ -44,11 +45,13 @@ export function terminationMount(podsDirectory: string, container: Container, of
 /** The runtime's own message comes first, if it has one. */
 export function withTerminationMessage(podsDirectory: string, pod: Pod, view: ContainerView): ContainerView {
   if (view.state !== 'CONTAINER_EXITED') return view;
-  const policy = containerOf(pod, view.name)?.terminationMessagePolicy;
+  const container = containerOf(pod, view.name);
+  const policy = container?.terminationMessagePolicy;
   const written = endOf(fileOf(podsDirectory, { pod, ...view }), fileMaxBytes).toString();
   const mayUseLog = written === '' && policy === 'FallbackToLogsOnError' && view.exitCode !== 0;
   const message = mayUseLog ? endOfLog(view.logPath) : written;
-  return { ...view, message: [view.message, message].filter((text) => text !== '').join(': ') };
+  const withheld = container && view.reason === 'StartError' ? withheldErrorMessage(container) : undefined;
+  return { ...view, message: [withheld ?? view.message, message].filter((text) => text !== '').join(': ') };
 }
 
 function endOfLog(path: string): string {

@@ -1,6 +1,7 @@
 /** Converts a pod and its containers to CRI configs. */
 import { join } from 'node:path';
 import type { Container, Pod, Probes } from '@flotilla/api';
+import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
 import { containersOf, expand } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
@@ -73,6 +74,9 @@ export interface ContainerInput extends MountSources {
 /** @throws OperatingError `CONTAINER_CONFIG` */
 export function containerConfig(input: ContainerInput): ContainerConfig {
   const { pod, container, attempt, imageRef, variables, ownMounts, namespaces } = input;
+  // The runtime's own error would quote the expanded argument, which may contain a Secret.
+  if ([container.command ?? [], container.args ?? []].some((argv) => argv.some((word) => word.includes('\0'))))
+    throw new OperatingError('CONTAINER_CONFIG', "the container's command or one of its arguments contains a NUL byte");
   const spend = execBudget('arguments', pod);
   const expandAll = (argv: readonly string[] | undefined): string[] =>
     (argv ?? []).map((argument) => expand(argument, variables, spend));

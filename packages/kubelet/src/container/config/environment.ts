@@ -42,6 +42,12 @@ export async function containerEnvironment(
       : expand(variable.value ?? '', variables, execBudget('variables'));
     if (value !== undefined) define(variable.name, value);
   }
+  for (const [name, value] of variables) {
+    // The runtime's own error would quote the value.
+    if (!value.includes('\0')) continue;
+    const message = `the value of the environment variable ${name} contains a NUL byte; mount binary data as a volume`;
+    throw new OperatingError('CONTAINER_CONFIG', message);
+  }
   return variables;
 }
 

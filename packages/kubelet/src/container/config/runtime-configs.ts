@@ -14,10 +14,11 @@ import { terminationMount } from '../../pod/termination-message.ts';
 import { prepareMountPoints } from '../../volume/mounts.ts';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
 import type { KeptLayers } from '../../volume/kept-layers.ts';
-import { containerConfig, sandboxConfig } from './container-config.ts';
+import { type ContainerInput, containerConfig, sandboxConfig } from './container-config.ts';
 import type { NodeDns } from './dns-config.ts';
 import { containerEnvironment } from './environment.ts';
 import { hostsMount, podNames, type PodNames } from './host-names.ts';
+import { withoutSecrets } from './secret-references.ts';
 import { checkNonRoot } from './security-context.ts';
 import type { ServiceCache } from './service-variables.ts';
 
@@ -65,6 +66,18 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
   const namesOf = (pod: Pod): PodNames =>
     podNames(pod, { nodeHostname: node.hostname, clusterDomain: dns?.clusterDomain ?? 'cluster.local' });
 
+  /** Expands the variables, and creates the directories that the mounts need. */
+  const prepare = (input: ContainerInput, image: Image | undefined): ContainerConfig => {
+    try {
+      const config = containerConfig(input);
+      const mounts = withoutStaleImageVolumes(input.pod, config.mounts, image);
+      if (!plainProcesses) prepareMountPoints(mounts, input);
+      return { ...config, mounts };
+    } catch (error) {
+      throw withoutSecrets(error, input.container);
+    }
+  };
+
   return {
     forSandbox(pod, attempt) {
       const logDirectory = podLogDirectory(logsDirectory, pod);
@@ -86,11 +99,9 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const namespaces = targetId === undefined ? undefined : { ...ofPod, pid: 'TARGET' as const, target_id: targetId };
       const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
       const imageProbes = imageProbesOf(pod, container, image);
-      const config = containerConfig({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault });
-      const mounts = withoutStaleImageVolumes(pod, config.mounts, image);
-      if (!plainProcesses) prepareMountPoints(mounts, input);
+      const config = prepare({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault }, image);
       const keptLayer = image && isFirst(pod, container) ? options.keptLayers?.acquire(pod, image.id) : undefined;
-      return { ...config, mounts, ...(keptLayer !== undefined && { kept_layer: keptLayer }) };
+      return { ...config, ...(keptLayer !== undefined && { kept_layer: keptLayer }) };
     },
   };
 }
