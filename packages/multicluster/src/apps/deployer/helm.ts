@@ -2,7 +2,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, messageOf, redact } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { ChartSpec } from '../kinds/objects.ts';
 
@@ -41,6 +41,8 @@ export async function withHelm<T>(
     HELM_CONFIG_HOME: join(cwd, '.config'),
   };
   const save = (path: string, value: object) => writeFile(path, JSON.stringify(value), { mode: 0o600 });
+  /** Helm passes on a repository's errors, which may quote the credentials. */
+  const secrets: string[] = [];
 
   const run: Helm['run'] = async (args, input = '') => {
     const { code, stdout, stderr } = await runProgram([helm, ...args], { cwd, env, input, signal }).catch(
@@ -50,12 +52,13 @@ export async function withHelm<T>(
         });
       },
     );
-    if (code !== 0)
-      throw new OperatingError('HELM_FAILED', `helm ${args[0]}: ${stderr.trim().slice(-900) || 'killed'}`);
-    return stdout;
+    if (code === 0) return stdout;
+    const problem = redact(stderr, secrets).trim().slice(-900) || 'killed';
+    throw new OperatingError('HELM_FAILED', `helm ${args[0]}: ${problem}`);
   };
 
   const locate: Helm['locate'] = async ({ repo, chart, version = '', plainHTTP = false }, credentials) => {
+    if (credentials) secrets.push(credentials.password, `${credentials.username}:${credentials.password}`);
     const flags = [`--version=${version}`, `--plain-http=${plainHTTP}`];
     if (repo.startsWith('oci:')) {
       const auth = credentials && Buffer.from(`${credentials.username}:${credentials.password}`).toString('base64');
