@@ -1,4 +1,4 @@
-import { type Pod, type ResourceQuota, configMaps, pods, resourceQuotas } from '@flotilla/api';
+import { type Pod, type ResourceQuota, configMaps, events, pods, resourceQuotas } from '@flotilla/api';
 import t from 'tap';
 import { startCluster } from './support/cluster.ts';
 
@@ -32,4 +32,21 @@ t.test('a quota is counted when it is made, and whenever what it counts changes'
   await client.resource(pods).delete({ namespace: 'default', name: 'a' }, { gracePeriodSeconds: 0 });
   await cluster.run(3_000);
   t.strictSame(await used(), { pods: '1', cpu: '500m', 'count/configmaps': '1' });
+});
+
+t.test('Events are counted if a quota names them, and an expired one leaves the count within a minute', async (t) => {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.close());
+  const { client } = cluster;
+  const used = async () => (await client.resource(resourceQuotas).get(at)).status?.used;
+  await cluster.startControllers();
+  const metadata = { namespace: 'default', name: 'noise' };
+  await client.resource(events).create({ apiVersion: 'v1', kind: 'Event', metadata, involvedObject: metadata });
+  const spec = { hard: { 'count/events': '10' } };
+  await client.resource(resourceQuotas).create({ apiVersion: 'v1', kind: 'ResourceQuota', metadata: at, spec });
+  await cluster.run(3_000);
+  t.strictSame(await used(), { 'count/events': '1' });
+  await client.resource(events).delete(metadata);
+  await cluster.run(61_000);
+  t.strictSame(await used(), { 'count/events': '0' });
 });

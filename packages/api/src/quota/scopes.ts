@@ -12,9 +12,9 @@ import type { Resource } from '../resource.ts';
 
 type Named = Pick<Resource, 'group' | 'plural'>;
 
-/** Quotas count neither events nor resources that are never stored. */
-export function isCounted({ group, plural, verbs, namespaced }: Resource): boolean {
-  return namespaced && verbs.includes('list') && !(plural === 'events' && ['', 'events.k8s.io'].includes(group));
+/** Quotas count the stored objects of a namespace. Unlike in Kubernetes these include Events, with which a tenant could fill the store. */
+export function isCounted({ verbs, namespaced }: Resource): boolean {
+  return namespaced && verbs.includes('list');
 }
 
 /** Whether an object matches all scopes of a quota. Only pods and PersistentVolumeClaims have scopes. */

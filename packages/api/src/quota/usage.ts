@@ -33,8 +33,11 @@ function times(count: number): Quantity {
   return { nanos: BigInt(count) * one.nanos, notation: 'decimal' };
 }
 
+/** The two groups that serve Events share their objects, and so they share one count. */
 function countName({ group, plural }: Named): string {
-  return group === '' ? `count/${plural}` : `count/${plural}.${group}`;
+  return group === '' || (group === 'events.k8s.io' && plural === 'events')
+    ? `count/${plural}`
+    : `count/${plural}.${group}`;
 }
 
 /** Whether objects of a resource count towards the quota with this resource name. */

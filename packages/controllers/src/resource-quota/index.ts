@@ -12,6 +12,7 @@ import {
   canonicalQuantity,
   deepEqual,
   differenceOf,
+  events,
   quotaUsage,
   resourceQuotas,
 } from '@flotilla/api';
@@ -26,6 +27,9 @@ const settleMs = 1_000;
 /** While the cache disagrees with the count. */
 const recheckMs = 10_000;
 const recountEveryMs = 300_000;
+/** Events have no cache, and expire without a request that would lower their count. So they are listed this often. */
+const recountEventsEveryMs = 60_000;
+const eventCount = 'count/events';
 
 export const resourceQuotaController: ControllerDefinition = {
   name: 'resourcequota-controller',
@@ -55,16 +59,27 @@ export const resourceQuotaController: ControllerDefinition = {
     };
     atEnd(everyResource.onServed((resource) => (resource.type.namespaced ? follow(resource) : undefined)));
 
+    /** Quota → when its Events were last counted. */
+    const eventsCountedAtMs = new Map<string, number>();
+
     return async (key, signal) => {
       const quota = quotas.get(key);
-      if (!quota) return undefined;
+      if (!quota) return void eventsCountedAtMs.delete(key);
       const counted = resourcesOf(context, quota).map(({ type, cache }) => ({
         type,
         objects: cache.inNamespace(quota.metadata.namespace),
       }));
-      if (isCounted(quota, countedStatus(quota, counted, clock.wallMs()))) return { requeueAfterMs: recountEveryMs };
+      const status = countedStatus(quota, counted, clock.wallMs());
+      if (limits(quota, events)) {
+        const dueInMs = (eventsCountedAtMs.get(key) ?? -Infinity) + recountEventsEveryMs - clock.monotonicMs();
+        // Until the next count is due, the API server's running total is trusted.
+        const total = dueInMs > 0 ? quota.status?.used?.[eventCount] : undefined;
+        if (total !== undefined && isCounted(quota, { ...status, used: { ...status.used, [eventCount]: total } }))
+          return { requeueAfterMs: dueInMs };
+      } else if (isCounted(quota, status)) return { requeueAfterMs: recountEveryMs };
       try {
         await recount(context, quota, signal);
+        eventsCountedAtMs.set(key, clock.monotonicMs());
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }
@@ -79,8 +94,10 @@ async function recount(context: ControllerContext, { metadata }: ResourceQuota, 
   const { namespace } = metadata;
   const quota = await readLive(client.resource(resourceQuotas), metadata, signal);
   if (!quota) return;
+  const types: ResourceType[] = resourcesOf(context, quota).map(({ type }) => type);
+  if (limits(quota, events)) types.push(events);
   const counted = await Promise.all(
-    resourcesOf(context, quota).map(async ({ type }) => {
+    types.map(async (type) => {
       const { items } = await client.resource(type).list({ namespace, signal });
       return { type, objects: items };
     }),
