@@ -3,6 +3,8 @@ import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { missingTools } from '../support/tools.ts';
 import { startTenantCluster } from './tenants/cluster.ts';
+import { testContainerStart } from './tenants/container-start.ts';
+import { testQuota } from './tenants/quota.ts';
 import { testRights } from './tenants/rights.ts';
 
 const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc');
@@ -10,4 +12,6 @@ const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc');
 void t.test('tenants on a server with the sandbox and a worker with containerd', { skip }, async (t) => {
   const cluster = await startTenantCluster(await openHosts(t));
   await testRights(t, cluster);
+  await testQuota(t, cluster);
+  await testContainerStart(t, cluster);
 });
