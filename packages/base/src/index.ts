@@ -4,10 +4,11 @@ export { type AsyncQueue, createAsyncQueue } from './async/async-queue.ts';
 export { type Backoff, type BackoffOptions, createBackoff } from './async/backoff.ts';
 export { type EndStep, allEnded, endAfter, endAll } from './async/end-all.ts';
 export { type Running, type TaskGroup, createTaskGroup } from './async/task-group.ts';
+export { type Pacer, createPacer } from './async/pacer.ts';
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
-export { type BoundedMap, createBoundedMap, memoized } from './cache/bounded-map.ts';
+export { type BoundedMap, createBoundedMap, memoized, memoizedWeakly } from './cache/bounded-map.ts';
 export { InFlightMap } from './cache/in-flight-map.ts';
 export { type TtlCache, type TtlCacheOptions, createTtlCache } from './cache/ttl-cache.ts';
 export {

@@ -42,3 +42,13 @@ export function memoized<K, V extends object>(capacity: number, compute: (key: K
     return result;
   };
 }
+
+/** Returns a pure function that keeps its result for each argument as long as that argument lives. Arguments must never change. */
+export function memoizedWeakly<K extends object, V>(compute: (key: K) => V): (key: K) => V {
+  const results = new WeakMap<K, { readonly value: V }>();
+  return (key) => {
+    let result = results.get(key);
+    if (!result) results.set(key, (result = { value: compute(key) }));
+    return result.value;
+  };
+}
