@@ -58,6 +58,7 @@ export interface EventRecorderOptions {
 
 const maxWaiting = 10_000;
 const maxRemembered = 4096;
+const messageMaxLength = 4096;
 const burst = 25;
 const refillMs = 300_000;
 const similarMax = 10;
@@ -133,8 +134,9 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
   };
 
   return {
-    record(about, draft) {
+    record(about, whole) {
       if (closing.signal.aborted || waiting.size >= maxWaiting) return;
+      const draft = { ...whole, message: shortened(whole.message) };
       const { apiVersion, kind, metadata } = about;
       const { name, namespace, uid, resourceVersion } = metadata;
       const subject = `${kind} ${namespace ?? ''}/${name} ${uid ?? ''} ${draft.type}`;
@@ -192,6 +194,13 @@ function similarityCounter(clock: Clock): (key: string, message: string) => bool
 }
 
 /** Events about cluster-scoped objects live in `default`. */
+/** A message may quote most of a large object, and thousands of messages are remembered. */
+function shortened(message: string): string {
+  if (message.length <= messageMaxLength) return message;
+  // The bytes make a copy. A slice would keep the whole message in memory.
+  return Buffer.from(`${message.slice(0, messageMaxLength)} ...`).toString();
+}
+
 function namespaceOf({ involvedObject }: Series): string {
   return involvedObject.namespace ?? 'default';
 }

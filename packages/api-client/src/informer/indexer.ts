@@ -95,8 +95,11 @@ function namespaceOf({ metadata }: KubeObject): readonly string[] {
 /** Entries whose value stays are overwritten in place. They keep their position, and the one string that is their key. */
 function move<T>({ valuesOf, sets }: Index<T>, key: string, old: T | undefined, object: T | undefined): void {
   const values: readonly string[] = object === undefined ? none : valuesOf(object);
-  for (const value of old === undefined ? none : valuesOf(old)) {
-    if (values.includes(value)) continue;
+  const oldValues = old === undefined ? none : valuesOf(old);
+  // Most indexes have one value for an object, but an object may have thousands of labels or owners.
+  const staying = Math.min(values.length, oldValues.length) > 8 ? new Set(values) : undefined;
+  for (const value of oldValues) {
+    if (staying ? staying.has(value) : values.includes(value)) continue;
     const set = sets.get(value);
     set?.delete(key);
     if (set?.size === 0) sets.delete(value);

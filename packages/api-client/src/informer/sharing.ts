@@ -6,6 +6,8 @@ import { type KubeObject, controllerOf } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
 
 const controllersMax = 16_384;
+/** The uid in an owner reference can be any text. Longer ones name no controller, and are not remembered. */
+const uidMaxLength = 64;
 /** Deeper parts are not shared. Some objects hold arbitrary JSON, which could exhaust the stack. */
 const depthMax = 16;
 
@@ -14,12 +16,13 @@ const depthMax = 16;
  * last one of all, and replaces its equal parts in place.
  */
 export function sharingParts<T extends KubeObject>(): (object: T) => T {
-  const siblings = createBoundedMap<string, T>(controllersMax);
+  // A deleted object must not stay in memory only because it was the last of its controller.
+  const siblings = createBoundedMap<string, WeakRef<T>>(controllersMax);
   let last: T | undefined;
   return (object) => {
     const uid = controllerOf(object)?.uid;
-    share(object, (uid === undefined ? undefined : siblings.get(uid)) ?? last, depthMax);
-    if (uid !== undefined) siblings.set(uid, object);
+    share(object, (uid === undefined ? undefined : siblings.get(uid)?.deref()) ?? last, depthMax);
+    if (uid !== undefined && uid.length <= uidMaxLength) siblings.set(uid, new WeakRef(object));
     return (last = object);
   };
 }
