@@ -50,11 +50,12 @@ export function ingressUrls({ spec, status }: Ingress): readonly string[] {
   const [first] = entries;
   if (!first) return [];
   const local = entries.find(({ hostname }) => hostname === 'localhost');
+  const tlsHosts = new Set(spec.tls?.flatMap(({ hosts = [] }) => hosts));
   const originOf = (ruleHost: string): string => {
     const host = ruleHost.replace('*', 'any') || (first.ip ?? first.hostname ?? '');
     if (local && ruleHost !== '')
       return `http://${/(^|\.)localhost$/u.test(host) ? host : `${host}.localhost`}:${local.ports?.[0]?.port ?? 80}`;
-    return spec.tls?.some(({ hosts }) => hosts?.includes(ruleHost)) === true
+    return tlsHosts.has(ruleHost)
       ? `https://${authorityOf({ host, port: first.ports?.[1]?.port ?? 443 })}`
       : `http://${authorityOf({ host, port: first.ports?.[0]?.port ?? 80 })}`;
   };

@@ -1,6 +1,7 @@
 /** Node admission: whether a pod fits beside the pods on a node. Kubelets and simulated nodes share it. */
-import type { ContainerPort, Pod, PodSpec, ResourceList } from '../object.ts';
+import type { Pod, PodSpec, ResourceList } from '../object.ts';
 import { parseQuantity } from '../units/quantity.ts';
+import { clashingHostPort } from './host-ports.ts';
 import { podResources } from './total-requests.ts';
 
 export interface FitCheck {
@@ -26,7 +27,7 @@ interface Shortage {
 /** Why the pod does not fit on the node; undefined if it fits. */
 export function fitRejection(check: FitCheck): FitRejection | undefined {
   const { pod, others, allocatable } = check;
-  if (hostPortsOf(pod).some((port) => others.flatMap(hostPortsOf).some((taken) => clashes(port, taken)))) {
+  if (others.some(({ spec }) => clashingHostPort(pod.spec, spec) !== undefined)) {
     return {
       reason: 'NodePorts',
       message: "Predicate NodePorts failed: node(s) didn't have free ports for the requested pod ports",
@@ -69,17 +70,4 @@ const requestsIn = (spec: PodSpec): ReadonlyMap<string, bigint> =>
 function amountOf(resource: string, quantity: string): bigint {
   const unitNanos = resource === 'cpu' ? 1_000_000n : 1_000_000_000n;
   return (parseQuantity(quantity).nanos + unitNanos - 1n) / unitNanos;
-}
-
-function hostPortsOf({ spec }: Pod): readonly ContainerPort[] {
-  const sidecars = (spec.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
-  return [...sidecars, ...spec.containers].flatMap(({ ports = [] }) =>
-    ports.filter(({ hostPort = 0 }) => hostPort > 0),
-  );
-}
-
-function clashes(one: ContainerPort, other: ContainerPort): boolean {
-  const hosts = [one, other].map(({ hostIP }) => hostIP || '0.0.0.0');
-  const isSamePort = one.hostPort === other.hostPort && one.protocol === other.protocol;
-  return isSamePort && (hosts[0] === hosts[1] || hosts.includes('0.0.0.0'));
 }

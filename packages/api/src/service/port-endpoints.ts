@@ -1,6 +1,6 @@
 /** The endpoints of a service's port, with all facts that decide which of them gets a connection. They come from the service's slices. */
-import { shortIpv6 } from '@flotilla/base';
-import type { EndpointSlice, Pod, ServicePort } from '../object.ts';
+import { memoizedWeakly, shortIpv6 } from '@flotilla/base';
+import type { EndpointSlice, Pod, PodSpec, ServicePort } from '../object.ts';
 
 export interface PortEndpoint {
   readonly address: string;
@@ -27,8 +27,9 @@ export interface PortEndpointsInput {
 export function portEndpoints({ slices, port, family }: PortEndpointsInput): readonly PortEndpoint[] {
   const { name = '', protocol = 'TCP' } = port;
   const found = new Map<string, PortEndpoint>();
-  for (const { addressType, ports, endpoints } of slices) {
-    const match = ports?.find((one) => (one.name ?? '') === name && (one.protocol ?? 'TCP') === protocol);
+  for (const slice of slices) {
+    const { addressType, endpoints } = slice;
+    const match = portsOfSlice(slice).get(portKey({ name, protocol }));
     if (match?.port === undefined || addressType !== family) continue;
     // The API server takes any number as the port of a slice, as Kubernetes does.
     if (match.port < 1 || match.port > 65_535) continue;
@@ -56,11 +57,27 @@ export function portEndpoints({ slices, port, family }: PortEndpointsInput): rea
 
 /** Resolves a named port of a container or sidecar, like Kubernetes' `FindPort`. */
 export function namedPort(
-  { spec: { containers, initContainers = [] } }: Pod,
+  { spec }: Pod,
   wanted: { readonly name: string; readonly protocol: string },
 ): number | undefined {
-  const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');
-  return [...containers, ...sidecars]
-    .flatMap(({ ports = [] }) => ports)
-    .find(({ name, protocol = 'TCP' }) => name === wanted.name && protocol === wanted.protocol)?.containerPort;
+  return portsOfPod(spec).get(portKey(wanted))?.containerPort;
 }
+
+interface NamedPort {
+  readonly name?: string | undefined;
+  readonly protocol?: string | undefined;
+}
+
+const portKey = ({ name = '', protocol = 'TCP' }: NamedPort): string => `${name}/${protocol}`;
+
+/** Among ports with the same name and protocol, the first one wins. */
+function byPortKey<T extends NamedPort>(ports: readonly T[]): ReadonlyMap<string, T> {
+  return new Map(ports.map((port) => [portKey(port), port] as const).reverse());
+}
+
+// A slice or a pod is asked once for each port of a Service, and all of them may have thousands.
+const portsOfSlice = memoizedWeakly(({ ports }: EndpointSlice) => byPortKey(ports ?? []));
+const portsOfPod = memoizedWeakly(({ containers, initContainers = [] }: PodSpec) => {
+  const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');
+  return byPortKey([...containers, ...sidecars].flatMap(({ ports = [] }) => ports.filter(({ name }) => name)));
+});

@@ -44,7 +44,8 @@ export function volumeMismatch(volume: PersistentVolume, claim: PersistentVolume
   if (storageClassOf(volume) !== storageClassOf(claim)) return 'storageClassName does not match';
   if ((spec.volumeAttributesClassName ?? '') !== volumeAttributesClassName)
     return 'volumeAttributesClassName does not match';
-  return accessModes.every((mode) => spec.accessModes?.includes(mode)) ? undefined : 'incompatible accessMode';
+  const offered = new Set(spec.accessModes);
+  return accessModes.every((mode) => offered.has(mode)) ? undefined : 'incompatible accessMode';
 }
 
 function canServe(volume: PersistentVolume, claim: PersistentVolumeClaim): boolean {
