@@ -50,6 +50,8 @@ export interface PodReportsOptions {
 const writesMax = 16;
 /** The most answers to writes that are kept. They are needed while the cache lags behind. */
 const answersKept = 1024;
+/** A message names every resource that a node lacks, and a pod may ask for thousands. */
+const messageMaxLength = 16_000;
 
 type Uid = string | undefined;
 
@@ -80,7 +82,10 @@ export function createPodReports(options: PodReportsOptions): PodReports {
     unschedulable(pod, report) {
       const { uid } = pod.metadata;
       const { promisedNode = waiting.get(uid)?.report.promisedNode } = report;
-      waiting.set(uid, { pod, report: { ...report, promisedNode } });
+      waiting.set(uid, {
+        pod,
+        report: { ...report, message: report.message.slice(0, messageMaxLength), promisedNode },
+      });
       return writeWaiting();
     },
     withdraw({ metadata: { uid } }) {
@@ -98,14 +103,14 @@ export function createPodReports(options: PodReportsOptions): PodReports {
 
 /** Makes the function that writes one rejection: the event, and the status unless the status says the same already. */
 function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: PodReportsOptions) {
-  const answers = createBoundedMap<Uid, Pod>(answersKept);
+  const answers = createBoundedMap<Uid, { readonly revision: number; readonly status: Pod['status'] }>(answersKept);
   const revisionOf = (pod: Pod): number => Number(pod.metadata.resourceVersion);
   /** @returns undefined for a pod that is gone, or was given a node by somebody else */
   const newestOf = (pod: Pod): Pod | undefined => {
     const cached = podCache.get(keyOf(pod));
     if (!cached || cached.metadata.uid !== pod.metadata.uid || (cached.spec.nodeName ?? '') !== '') return undefined;
     const answer = answers.get(pod.metadata.uid);
-    return answer && revisionOf(answer) > revisionOf(cached) ? answer : cached;
+    return answer && answer.revision > revisionOf(cached) ? { ...cached, status: answer.status } : cached;
   };
   return async (rejected: Pod, report: UnschedulableReport): Promise<void> => {
     const pod = newestOf(rejected);
@@ -118,7 +123,7 @@ function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: 
     const patch = { type: 'application/strategic-merge-patch+json', body: { metadata: { uid }, status } } as const;
     try {
       const answer = await client.resource(pods).patch({ namespace, name }, patch, { subresource: 'status', signal });
-      answers.set(uid, leanPod(answer));
+      answers.set(uid, { revision: revisionOf(answer), status: leanPod(answer).status });
     } catch (error) {
       if (isLeaderFenced(error)) throw error;
       if (signal.aborted || isNotFound(error) || isConflict(error)) return;

@@ -4,8 +4,10 @@
  */
 import {
   type Node,
+  type NodeSelectorTerm,
   type Pod,
   type Taint,
+  clashingHostPort,
   namedNodes,
   requiredNodeMatcher,
   termMatcher,
@@ -13,7 +15,6 @@ import {
 } from '@flotilla/api';
 import type { Diagnosis, Shortfall } from '../framework/rejection.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
-import { takenPort } from '../plugins/node-ports/node-ports.ts';
 
 interface Rejected {
   readonly pod: Pod;
@@ -93,7 +94,7 @@ function portTaken({ pod, nodes, rejections }: Rejected): string | undefined {
   const [row] = rowsRejectedBy(rejections, 'NodePorts');
   if (row === undefined) return undefined;
   for (const place of nodes.podsOn(row)) {
-    const port = takenPort(pod, place.pod);
+    const port = clashingHostPort(pod.spec, place.pod.spec);
     if (port === undefined) continue;
     // The reader of the pod's events may have no right to know the pods of other namespaces.
     const holder =
@@ -134,18 +135,21 @@ function tainted(rejected: Rejected): string | undefined {
 function unselected({ pod, nodes, rejections }: Rejected): string | undefined {
   // No label helps a pod that names its nodes.
   if (namedNodes(pod.spec)) return undefined;
-  const ways = labelNeedsOf(pod);
-  let best: { readonly row: number; readonly unmet: readonly LabelNeed[] } | undefined;
+  const { selected, terms } = labelNeedsOf(pod);
+  let best:
+    | { readonly row: number; readonly count: number; readonly unmet: readonly (readonly LabelNeed[])[] }
+    | undefined;
   for (const row of rowsRejectedBy(rejections, 'NodeAffinity')) {
-    for (const needs of ways) {
-      const unmet = needs.filter(({ isMet }) => !isMet(nodes.node(row)));
-      if (unmet.length > 0 && unmet.length < (best?.unmet.length ?? Infinity)) best = { row, unmet };
+    const unmetOf = (needs: readonly LabelNeed[]) => needs.filter(({ isMet }) => !isMet(nodes.node(row)));
+    const ofSelector = unmetOf(selected);
+    for (const ofTerm of terms.map(unmetOf)) {
+      const count = ofSelector.length + ofTerm.length;
+      if (count > 0 && count < (best?.count ?? Infinity)) best = { row, count, unmet: [ofSelector, ofTerm] };
     }
   }
-  return (
-    best &&
-    closest(nodes, best.row, `its labels would have to match ${best.unmet.map(({ text }) => text).join(' and ')}`)
-  );
+  if (!best) return undefined;
+  const texts = best.unmet.flat().map(({ text }) => text);
+  return closest(nodes, best.row, `its labels would have to match ${texts.join(' and ')}`);
 }
 
 interface LabelNeed {
@@ -153,21 +157,24 @@ interface LabelNeed {
   readonly isMet: (node: Node) => boolean;
 }
 
-/** For each term of the pod's node affinity: the requirements of that term and of the node selector. One term is enough. */
-function labelNeedsOf({ spec }: Pod): readonly (readonly LabelNeed[])[] {
+/** The requirements of the pod's node selector, and those of each term of its node affinity. One term is enough. */
+function labelNeedsOf({ spec }: Pod): {
+  readonly selected: readonly LabelNeed[];
+  readonly terms: readonly (readonly LabelNeed[])[];
+} {
   const selected = Object.entries(spec.nodeSelector ?? {}).map(([key, value]): LabelNeed => ({
     text: `${key}=${value}`,
     isMet: ({ metadata }) => metadata.labels?.[key] === value,
   }));
-  const terms = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [{}];
-  return terms.map(({ matchExpressions = [] }) => [
-    ...selected,
-    ...matchExpressions.map((expression): LabelNeed => {
+  const terms: readonly NodeSelectorTerm[] = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution
+    ?.nodeSelectorTerms ?? [{}];
+  const needsOf = ({ matchExpressions = [] }: NodeSelectorTerm) =>
+    matchExpressions.map((expression): LabelNeed => {
       const { key, operator, values = [] } = expression;
       const text = `${key} ${operator}${values.length === 0 ? '' : ` (${values.join(', ')})`}`;
       return { text, isMet: termMatcher({ matchExpressions: [expression] }) };
-    }),
-  ]);
+    });
+  return { selected, terms: terms.map(needsOf) };
 }
 
 export const taintText = ({ key, value = '', effect }: Taint): string =>

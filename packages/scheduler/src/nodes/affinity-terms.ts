@@ -2,7 +2,7 @@
  * The affinity terms of placed pods. These terms also apply to pods that come later. Equal terms share one entry with a
  * count for each row, so a thousand replicas with one rule cost a new pod one comparison.
  */
-import type { Pod, PodAffinityTerm, StringMap } from '@flotilla/api';
+import type { Pod, PodAffinityTerm } from '@flotilla/api';
 import type { PlacedPod } from './pod-counts.ts';
 import { type PodTerm, compileTerm } from './pod-term.ts';
 import { type PodsByRow, RowCounts } from './row-counts.ts';
@@ -65,9 +65,9 @@ export class AffinityTerms {
     }
   }
 
-  /** Calls back with the terms that may select a pod with these labels. */
-  candidates(labels: StringMap | undefined, visit: (term: BroughtTerm) => void): void {
-    if (this.#entries.size > 0) this.#index.candidates(labels, visit);
+  /** Calls back with the terms that may select this pod. */
+  candidates(pod: Pod, visit: (term: BroughtTerm) => void): void {
+    this.#index.candidates(pod, visit);
   }
 
   #begin(key: string, entry: Entry): Entry {

@@ -3,11 +3,11 @@
  * template's pods become one object, and the rest of each pod is dropped. docs/guides/write-a-scheduler-plugin.md lists what is kept.
  */
 import { type Container, type ContainerStatus, type Pod, type PodSpec, type Volume, deepEqual } from '@flotilla/api';
-import { createBoundedMap } from '@flotilla/base';
 import { isInfeasibleResize } from './pod-requests.ts';
 import { saysPreempted } from './preempted.ts';
+import { createSmallKeyCache } from './small-key-cache.ts';
 
-const sharedSpecs = createBoundedMap<string, PodSpec>(4096);
+const sharedSpecs = createSmallKeyCache<PodSpec>(4096);
 
 const leanContainer = ({ name, image, resources, ports, restartPolicy }: Container): Container => ({
   name,
@@ -71,9 +71,11 @@ function beingResized(
   statuses: readonly ContainerStatus[] = [],
   containers: readonly Container[] = [],
 ): readonly ContainerStatus[] {
+  if (statuses.length === 0) return statuses;
+  const byName = new Map(containers.map((container) => [container.name, container]));
   return statuses.filter(({ name, resources, allocatedResources }) => {
     if (!resources) return false;
-    const wanted = containers.find((container) => container.name === name)?.resources?.requests;
+    const wanted = byName.get(name)?.resources?.requests;
     return !deepEqual(resources.requests, wanted) || !deepEqual(allocatedResources ?? wanted, wanted);
   });
 }

@@ -1,13 +1,13 @@
 /**
  * Counts the pods of a selection on each node, and updates the counts as pods come and go. A new selection costs one
- * scan of the pods with its rarest label, and then one addition for each change.
+ * scan of the pods with its rarest label or of its namespaces, and then one addition for each change.
  */
 import { type LabelRequirements, type Pod, matchesLabels } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import { createBoundedMap } from '@flotilla/base';
 import { claimsOf } from '../volumes/pod-claims.ts';
 import { type PodsByRow, RowCounts } from './row-counts.ts';
 import { SelectorIndex } from './selector-index.ts';
+import { createSmallKeyCache } from './small-key-cache.ts';
 
 export interface PodSelection {
   /** A key that is equal exactly for equal selections. */
@@ -42,8 +42,8 @@ export function selects({ namespaces, selector, countsTerminating }: PodSelectio
 
 export class PodCounts {
   readonly #index = new SelectorIndex<Counted>();
-  readonly #counted = createBoundedMap<string, Counted>(keptSelections, (dropped) => this.#index.delete(dropped));
-  /** `key=value` → the placed pods with that label. */
+  readonly #counted = createSmallKeyCache<Counted>(keptSelections, (dropped) => this.#index.delete(dropped));
+  /** `key=value` → the placed pods with that label. A key without `=` is a namespace, and leads to its placed pods. */
   readonly #labeled = new Map<string, Set<PlacedPod>>();
 
   /** Row → how many selected pods it has. Live: valid until the next pod is placed or removed. */
@@ -54,33 +54,37 @@ export class PodCounts {
     for (const some of this.#candidates(selection) ?? [placed]) {
       for (const { pod, row } of some) if (selects(selection, pod)) counted.byRow.add(row, 1);
     }
-    this.#counted.set(selection.key, counted);
     this.#index.add(counted);
+    this.#counted.set(selection.key, counted);
     return counted.byRow;
   }
 
   /** Counts a pod that was placed, or removed. */
   count(placed: PlacedPod, amount: 1 | -1): void {
     const { pod, row } = placed;
-    const { labels } = pod.metadata;
-    for (const key in labels) {
-      const label = `${key}=${labels[key]}`;
+    const { namespace = '', labels } = pod.metadata;
+    const file = (label: string): void => {
       const others = this.#labeled.get(label) ?? new Set();
       if (amount === 1) this.#labeled.set(label, others.add(placed));
       else if (others.delete(placed) && others.size === 0) this.#labeled.delete(label);
-    }
-    this.#index.candidates(labels, (counted) => {
+    };
+    file(namespace);
+    for (const key in labels) file(`${key}=${labels[key]}`);
+    this.#index.candidates(pod, (counted) => {
       if (selects(counted, pod)) counted.byRow.add(row, amount);
     });
   }
 
-  /** The pods that meet the narrowest `in` requirement, by value; undefined if there is none. */
-  #candidates({ selector }: PodSelection): readonly ReadonlySet<PlacedPod>[] | undefined {
-    const sizeOf = (sets: readonly ReadonlySet<PlacedPod>[]): number => sets.reduce((sum, { size }) => sum + size, 0);
-    return selector
+  /** The pods of the selection's namespaces, or those that meet its narrowest `in` requirement if they are fewer; undefined for all. */
+  #candidates({ namespaces, selector }: PodSelection): readonly ReadonlySet<PlacedPod>[] | undefined {
+    const choices = selector
       .filter(({ operator }) => operator === 'in')
-      .map(({ key, values }) => [...values].flatMap((value) => this.#labeled.get(`${key}=${value}`) ?? []))
-      .sort((a, b) => sizeOf(a) - sizeOf(b))[0];
+      .map(({ key, values }) => [...values].map((value) => `${key}=${value}`));
+    if (namespaces) choices.push([...namespaces]);
+    return choices
+      .map((labels) => labels.flatMap((label) => this.#labeled.get(label) ?? []))
+      .map((sets) => ({ sets, pods: sets.reduce((sum, { size }) => sum + size, 0) }))
+      .sort((a, b) => a.pods - b.pods)[0]?.sets;
   }
 }
 

@@ -9,11 +9,13 @@ import {
   type ContainerStatus,
   type Pod,
   type PodSpec,
+  type PodStatus,
   type ResourceList,
   quantityMillis,
   quantityUnits,
 } from '@flotilla/api';
-import { createBoundedMap } from '@flotilla/base';
+import { memoizedWeakly } from '@flotilla/base';
+import { createSmallKeyCache } from './small-key-cache.ts';
 
 /** Resource name → amount: cpu in thousandths, everything else in whole units (bytes, devices). */
 export type Requests = ReadonlyMap<string, number>;
@@ -34,7 +36,7 @@ export interface PodRequests {
 }
 
 /** Pods of one template share one object: a cluster has far more pods than different requests. */
-const shared = createBoundedMap<string, PodRequests>(4096);
+const shared = createSmallKeyCache<PodRequests>(4096);
 /** The answers by pod, for pods whose status affects their requests. Pod objects never change. */
 const ofPods = new WeakMap<Pod, PodRequests>();
 /** The answers for all other pods. The pods of one template share their containers (`lean-pod.ts`), also once they are bound. */
@@ -119,13 +121,17 @@ type RequestLists = readonly (ResourceList | undefined)[];
 
 /** The requests that a container may hold: those of its spec, and those that its status shows. */
 function requestListsOf({ name, resources }: Container, { status }: Pod): RequestLists {
-  const isOwn = (one: ContainerStatus): boolean => one.name === name;
-  const own = status?.containerStatuses?.find(isOwn) ?? status?.initContainerStatuses?.find(isOwn);
+  const own = status && statusesByName(status).get(name);
   if (!own?.resources) return [resources?.requests];
   const held = [own.resources.requests, own.allocatedResources];
   // The node will never grant an infeasible resize.
   return status?.conditions?.some(isInfeasibleResize) === true ? held : [resources?.requests, ...held];
 }
+
+const statusesByName = memoizedWeakly(
+  ({ containerStatuses = [], initContainerStatuses = [] }: PodStatus): ReadonlyMap<string, ContainerStatus> =>
+    new Map([...initContainerStatuses, ...containerStatuses].map((one) => [one.name, one])),
+);
 
 export const isInfeasibleResize = ({
   type,

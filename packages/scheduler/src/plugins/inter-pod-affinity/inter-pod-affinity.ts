@@ -94,7 +94,7 @@ export function interPodAffinity(
         return { of, sums: addByDomain(sums, byRow, { of }) };
       };
       const forbidden: Neighbors[] = [];
-      nodes.terms.candidates(pod.metadata.labels, (term) => {
+      nodes.terms.candidates(pod, (term) => {
         if (term.role === 'forbids' && selectsPod(term, pod)) forbidden.push(neighbors(term.topologyKey, term.byRow));
       });
       if (forbidden.length + requiredNear.length + requiredAway.length === 0) return { outcome: 'skip' };
@@ -128,7 +128,7 @@ export function interPodAffinity(
       for (const { term, weight } of preferred) {
         weigh(term.topologyKey, nodes.countsOf(selectionOf([term], namespaces)), weight);
       }
-      nodes.terms.candidates(pod.metadata.labels, (term) => {
+      nodes.terms.candidates(pod, (term) => {
         if (term.role === 'forbids' || !selectsPod(term, pod)) return;
         weigh(term.topologyKey, term.byRow, term.role === 'requires' ? hardPodAffinityWeight : term.weight);
       });

@@ -1,16 +1,18 @@
 /** Spread constraints, compiled: which pods are counted, over which domains, on which nodes. */
+import { createHash } from 'node:crypto';
 import {
   type LabelRequirements,
-  type Node,
+  type NodeMatcher,
   type Pod,
   type TopologySpreadConstraint,
   labelSelectorText,
   matchesLabels,
+  requiredNodeMatcher,
   requirementsOf,
   requirementsOfMap,
-  requiredNodeMatcher,
   tolerates,
 } from '@flotilla/api';
+import { oncePerSpec } from '../../nodes/lean-pod.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import type { PodSelection } from '../../nodes/pod-counts.ts';
 import { noDomain } from '../../nodes/topology-domains.ts';
@@ -127,16 +129,34 @@ export function fullyLabeled(nodes: NodeTable, constraints: readonly Constraint[
 
 /** Row → 1 for the nodes that take part in a constraint's count; undefined when all do. */
 function participants(pod: Pod, nodes: NodeTable, constraint: Constraint): Uint8Array | undefined {
-  const { spec } = pod;
-  const matchesAffinity = constraint.honorsAffinity ? requiredNodeMatcher(spec) : undefined;
-  const tolerations = constraint.honorsTaints ? (spec.tolerations ?? []) : undefined;
-  if (!matchesAffinity && !tolerations) return undefined;
-  const isTolerated = (node: Node): boolean =>
-    !tolerations ||
-    (node.spec?.taints ?? []).every((taint) => taint.effect === 'PreferNoSchedule' || tolerates(tolerations, taint));
-  const affinityKey = matchesAffinity && [spec.nodeSelector, spec.affinity?.nodeAffinity];
-  return nodes.mask(
-    JSON.stringify(['spread', affinityKey, tolerations]),
-    (node) => matchesAffinity?.(node) !== false && isTolerated(node),
-  );
+  const { byAffinity, byTaints, byBoth } = nodeFiltersOf(pod);
+  const { honorsAffinity, honorsTaints } = constraint;
+  const filter = honorsTaints ? (honorsAffinity ? byBoth : byTaints) : honorsAffinity ? byAffinity : undefined;
+  return filter && nodes.mask(filter.key, filter.passes);
 }
+
+interface NodeFilter {
+  readonly key: string;
+  readonly passes: NodeMatcher;
+}
+
+/** All constraints of a pod share these. A pod may have thousands of constraints, tolerations and terms. */
+const nodeFiltersOf = oncePerSpec((spec) => {
+  const { nodeSelector, affinity, tolerations = [] } = spec;
+  const matches = requiredNodeMatcher(spec);
+  const filter = (facts: unknown, passes: NodeMatcher): NodeFilter => ({
+    key: createHash('sha256')
+      .update(JSON.stringify(['spread', facts]))
+      .digest('base64'),
+    passes,
+  });
+  const byAffinity = matches && filter({ nodeSelector, affinity: affinity?.nodeAffinity }, matches);
+  const honorsTaints = spec.topologySpreadConstraints?.some(({ nodeTaintsPolicy }) => nodeTaintsPolicy === 'Honor');
+  if (honorsTaints !== true) return { byAffinity };
+  const byTaints = filter({ tolerations }, (node) =>
+    (node.spec?.taints ?? []).every((taint) => taint.effect === 'PreferNoSchedule' || tolerates(tolerations, taint)),
+  );
+  const byBoth =
+    byAffinity && filter([byAffinity.key, byTaints.key], (node) => byAffinity.passes(node) && byTaints.passes(node));
+  return { byAffinity, byTaints, byBoth: byBoth ?? byTaints };
+});

@@ -6,6 +6,7 @@ import { type Pod, type Volume, persistentVolumeClaims } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
+import { oncePerSpec } from '../../nodes/lean-pod.ts';
 import { claimsOf } from '../../volumes/pod-claims.ts';
 
 const diskTaken: Rejection = {
@@ -21,25 +22,47 @@ const claimTaken: Rejection = {
   remedy: 'the pod that uses the ReadWriteOncePod claim would have to terminate',
 };
 
-/** Whether two volumes of pods are one disk that they can't share. */
-function clashes(a: Volume, b: Volume): boolean {
-  const gce = a.gcePersistentDisk && b.gcePersistentDisk?.pdName === a.gcePersistentDisk.pdName;
-  if (gce) return !(a.gcePersistentDisk?.readOnly && b.gcePersistentDisk?.readOnly);
-  if (a.awsElasticBlockStore) return b.awsElasticBlockStore?.volumeID === a.awsElasticBlockStore.volumeID;
-  if (a.iscsi && b.iscsi?.iqn === a.iscsi.iqn) return !(a.iscsi.readOnly && b.iscsi?.readOnly);
-  if (!a.rbd || !b.rbd || (a.rbd.readOnly && b.rbd.readOnly)) return false;
-  const { monitors, image, pool = 'rbd' } = a.rbd;
-  return b.rbd.image === image && (b.rbd.pool ?? 'rbd') === pool && b.rbd.monitors.some((m) => monitors.includes(m));
+/** A disk's identity → the places through which a pod reaches it → whether the pod needs it there for itself alone. */
+type Disks = ReadonlyMap<string, ReadonlyMap<string, boolean>>;
+
+interface DiskUse {
+  readonly id: string;
+  /** The monitors of an RBD image: two volumes are the same image only if they have one in common. */
+  readonly places?: readonly string[];
+  readonly readOnly?: boolean | undefined;
 }
 
-const disksOf = ({ spec }: Pod): readonly Volume[] =>
-  (spec.volumes ?? []).filter(
-    ({ gcePersistentDisk, awsElasticBlockStore, iscsi, rbd }) =>
-      gcePersistentDisk ?? awsElasticBlockStore ?? iscsi ?? rbd,
-  );
+function diskUseOf({ gcePersistentDisk: gce, awsElasticBlockStore: aws, iscsi, rbd }: Volume): DiskUse | undefined {
+  if (gce) return { id: `gce ${gce.pdName}`, readOnly: gce.readOnly };
+  // Not even readers can share an EBS volume.
+  if (aws) return { id: `aws ${aws.volumeID}` };
+  if (iscsi) return { id: `iscsi ${iscsi.iqn}`, readOnly: iscsi.readOnly };
+  return rbd && { id: JSON.stringify([rbd.pool ?? 'rbd', rbd.image]), places: rbd.monitors, readOnly: rbd.readOnly };
+}
+
+const disksOf = oncePerSpec(({ volumes = [] }): Disks => {
+  const disks = new Map<string, Map<string, boolean>>();
+  for (const { id, places = [''], readOnly = false } of volumes.flatMap((volume) => diskUseOf(volume) ?? [])) {
+    const known = disks.get(id) ?? new Map<string, boolean>();
+    disks.set(id, known);
+    for (const place of places) known.set(place, known.get(place) === true || !readOnly);
+  }
+  return disks;
+});
+
+/** Whether two pods use a disk that they can't share. */
+function clash(wanted: Disks, taken: Disks): boolean {
+  for (const [id, places] of taken) {
+    for (const [place, isExclusive] of places) {
+      const wantsExclusively = wanted.get(id)?.get(place);
+      if (wantsExclusively !== undefined && (isExclusive || wantsExclusively)) return true;
+    }
+  }
+  return false;
+}
 
 interface State {
-  readonly disks: readonly Volume[];
+  readonly disks: Disks;
   /** Whether another pod uses one of this pod's ReadWriteOncePod claims. */
   readonly isClaimTaken: boolean;
 }
@@ -57,13 +80,13 @@ export function volumeRestrictions({ cache }: Pick<PluginContext, 'cache'>): Plu
     preFilter(pod, nodes) {
       const disks = disksOf(pod);
       const claims = soleClaims(pod);
-      if (disks.length + claims.length === 0) return { outcome: 'skip' };
+      if (disks.size + claims.length === 0) return { outcome: 'skip' };
       return { outcome: 'filter', state: { disks, isClaimTaken: claims.some((key) => nodes.claims.isUsed(key)) } };
     },
     filter(_pod, nodes, row, { disks, isClaimTaken }) {
-      if (disks.length > 0) {
+      if (disks.size > 0) {
         for (const place of nodes.podsOn(row)) {
-          if (disksOf(place.pod).some((taken) => disks.some((disk) => clashes(disk, taken)))) return diskTaken;
+          if (clash(disks, disksOf(place.pod))) return diskTaken;
         }
       }
       return isClaimTaken ? claimTaken : undefined;
