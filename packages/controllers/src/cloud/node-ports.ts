@@ -34,22 +34,24 @@ export function sharedAddressBalancers(
   /** Service → the ports that it got in this term; its status may not show them yet. */
   const given = new Map<string, readonly string[]>();
   const heldBy = (service: Service): readonly string[] => {
-    const listed = given.get(keyOf(service)) ?? service.status?.loadBalancer?.ingress?.[0]?.ports?.map(portName) ?? [];
-    const isOurs = service.spec.type === 'LoadBalancer' && service.spec.loadBalancerClass === undefined;
-    return isOurs
-      ? portsOf(service)
-          .map(portName)
-          .filter((port) => listed.includes(port))
-      : [];
+    if (service.spec.type !== 'LoadBalancer' || service.spec.loadBalancerClass !== undefined) return [];
+    const listed = new Set(
+      given.get(keyOf(service)) ?? service.status?.loadBalancer?.ingress?.[0]?.ports?.map(portName),
+    );
+    return portsOf(service)
+      .map(portName)
+      .filter((port) => listed.has(port));
   };
 
   return {
     list: () => Promise.resolve([...given.keys()]),
     async ensure(service, nodes) {
       const ports = portsOf(service);
+      const others = services().filter((other) => keyOf(other) !== keyOf(service));
+      const holders = new Map(others.flatMap((other) => heldBy(other).map((port) => [port, other] as const)));
       for (const port of ports.map(portName)) {
         if (reservedPorts.includes(port)) throw portTaken(port, 'Flotilla itself');
-        const holder = services().find((other) => keyOf(other) !== keyOf(service) && heldBy(other).includes(port));
+        const holder = holders.get(port);
         if (holder) throw portTaken(port, `Service ${keyOf(holder)}`);
       }
       const addresses = addressesOf(service, nodes);

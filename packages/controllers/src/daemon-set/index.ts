@@ -77,7 +77,11 @@ export const daemonSetController: ControllerDefinition = {
       const draw = (node: string): Pod =>
         daemonPod(set, { node, hash, name: generatedName(`${set.metadata.name}-`, () => context.randomness.next()) });
       const removal = await writer.remove(set, remove, signal);
-      const { failure: creation } = await writer.create(set, plan.create.map(draw), signal);
+      const { failure: creation } = await writer.create(
+        set,
+        plan.create.map((node) => () => draw(node)),
+        signal,
+      );
       await writeStatus(state, places, signal);
       const live = new Set(owned.map(({ metadata }) => metadata.labels?.[revisionLabel]));
       const isLive = (revision: ControllerRevision): boolean =>

@@ -19,7 +19,9 @@ const notCopied = new Set([
 type Annotations = Readonly<Record<string, string>>;
 
 export function revisionOf({ metadata }: ReplicaSet | Deployment): number {
-  return Number(metadata.annotations?.[revisionAnnotation] ?? 0);
+  // Users can write the annotation. No revision follows NaN, so the controller would try to write one for ever.
+  const revision = Number(metadata.annotations?.[revisionAnnotation] ?? 0);
+  return Number.isFinite(revision) ? revision : 0;
 }
 
 /** The number in an annotation, if there is one. */

@@ -103,8 +103,10 @@ type Disrupted = Readonly<Record<string, string>>;
 
 /** The permitted evictions whose pod still exists and is not being deleted. */
 function stillDisrupted({ status }: PodDisruptionBudget, selected: readonly Pod[], nowMs: number): Disrupted {
-  const entries = Object.entries(status?.disruptedPods ?? {}).filter(([name, since]) => {
-    const pod = selected.find(({ metadata }) => metadata.name === name);
+  if (!status?.disruptedPods) return {};
+  const byName = new Map(selected.map((pod) => [pod.metadata.name, pod]));
+  const entries = Object.entries(status.disruptedPods).filter(([name, since]) => {
+    const pod = byName.get(name);
     return pod && !isTerminating(pod) && Date.parse(since) + evictionTakesMs > nowMs;
   });
   return Object.fromEntries(entries);

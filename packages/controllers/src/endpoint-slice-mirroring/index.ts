@@ -15,7 +15,7 @@ import {
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import type { AddressFamily } from '../endpoint-slice/endpoints.ts';
-import { managedByLabel, serviceNameLabel, sliceName } from '../endpoint-slice/metadata.ts';
+import { type SliceNamer, managedByLabel, serviceNameLabel, sliceNamer } from '../endpoint-slice/metadata.ts';
 import { triggerTimeAnnotation } from '../endpoint-slice/trigger-time.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
@@ -47,9 +47,11 @@ export const endpointSliceMirroringController: ControllerDefinition = {
       const service = caches.of(services).get(key);
       const byHand = service && Object.keys(service.spec.selector ?? {}).length === 0;
       const wanted = written && byHand && mayMirror(written) ? slicesOf(written) : [];
-      const known = caches.of(endpointSlices).find(mirrorsOf, key);
+      const mirrors = caches.of(endpointSlices).find(mirrorsOf, key);
+      const unwanted = new Map(mirrors.map((slice) => [slice.metadata.name, slice]));
       for (const slice of wanted) {
-        const old = known.find(({ metadata }) => metadata.name === slice.metadata.name);
+        const old = unwanted.get(slice.metadata.name);
+        unwanted.delete(slice.metadata.name);
         const { labels, annotations } = slice.metadata;
         const current = old ? { ...slice, metadata: { ...old.metadata, labels, annotations } } : slice;
         if (old && sameWhenStored(endpointSlices, current, old)) continue;
@@ -60,8 +62,7 @@ export const endpointSliceMirroringController: ControllerDefinition = {
           if (!isAlreadyExists(error) && !isNamespaceTerminating(error)) throw error;
         }
       }
-      for (const { metadata } of known) {
-        if (wanted.some((slice) => slice.metadata.name === metadata.name)) continue;
+      for (const { metadata } of unwanted.values()) {
         const { name, namespace, uid = '' } = metadata;
         try {
           await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal });
@@ -80,11 +81,11 @@ function mayMirror({ metadata }: Endpoints): boolean {
 }
 
 function slicesOf(written: Endpoints): readonly EndpointSlice[] {
-  const taken = new Set<string>();
+  const nextName = sliceNamer(written);
   return (written.subsets ?? []).flatMap((subset) =>
     (['IPv4', 'IPv6'] as const).flatMap((family) => {
       const mirrored = endpointsOf(subset, family);
-      return mirrored.length === 0 ? [] : [sliceOf(written, { subset, family, mirrored, taken })];
+      return mirrored.length === 0 ? [] : [sliceOf(written, { subset, family, mirrored, nextName })];
     }),
   );
 }
@@ -111,13 +112,12 @@ interface Mirrored {
   readonly subset: EndpointSubset;
   readonly family: AddressFamily;
   readonly mirrored: readonly Endpoint[];
-  readonly taken: Set<string>;
+  readonly nextName: SliceNamer;
 }
 
-function sliceOf(written: Endpoints, { subset, family, mirrored, taken }: Mirrored): EndpointSlice {
+function sliceOf(written: Endpoints, { subset, family, mirrored, nextName }: Mirrored): EndpointSlice {
   const ports = (subset.ports ?? []).map(({ name = '', protocol = 'TCP', ...port }) => ({ ...port, name, protocol }));
-  const name = sliceName(written, { family, ports }, taken);
-  taken.add(name);
+  const name = nextName({ family, ports });
   const { namespace, labels, annotations = {} } = written.metadata;
   return {
     apiVersion: 'discovery.k8s.io/v1',

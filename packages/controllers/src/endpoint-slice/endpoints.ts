@@ -34,12 +34,13 @@ export function selectsPods({ spec }: Service): boolean {
 /** @returns the groups, by a text that is equal for equal ports. */
 export function endpointGroups(inputs: EndpointInputs, family: AddressFamily): ReadonlyMap<string, EndpointGroup> {
   const groups = new Map<string, { readonly ports: readonly EndpointPort[]; readonly endpoints: Endpoint[] }>();
+  // Pods differ only in the numbers that they give to named target ports.
+  const named = (inputs.service.spec.ports ?? []).filter(({ targetPort }) => typeof targetPort === 'string');
   for (const pod of inputs.pods) {
     const address = addressOf(pod, family);
     if (address === undefined || isFinished(pod)) continue;
-    const ports = portsOf(inputs.service, pod);
-    const key = JSON.stringify(ports);
-    const group = groups.get(key) ?? { ports, endpoints: [] };
+    const key = named.map((port) => targetPortOf(port, pod)).join();
+    const group = groups.get(key) ?? { ports: portsOf(inputs.service, pod), endpoints: [] };
     groups.set(key, group);
     group.endpoints.push(endpointOf(inputs, pod, address));
   }

@@ -19,7 +19,14 @@ import { createOwnWrites } from '../ownership/own-writes.ts';
 import { labelValues, selectedPods } from '../pod/indexes.ts';
 import { gatheringMs, olderFirst } from '../pod/state.ts';
 import { type AddressFamily, endpointGroups, selectsPods } from './endpoints.ts';
-import { headlessLabel, managedByLabel, managedByThisController, serviceNameLabel, sliceName } from './metadata.ts';
+import {
+  type SliceNamer,
+  headlessLabel,
+  managedByLabel,
+  managedByThisController,
+  serviceNameLabel,
+  sliceNamer,
+} from './metadata.ts';
 import { type PlacedSlice, maxEndpointsPerSlice, placeAll } from './placement.ts';
 import { withTriggerTime } from './trigger-time.ts';
 
@@ -98,15 +105,15 @@ function wantedSlices(caches: Caches, service: Service, slices: readonly Endpoin
   const selector = requirementsOfMap(service.spec.selector);
   const selected = selectedPods(caches, service.metadata.namespace, selector).sort(olderFirst);
   const families = (service.spec.ipFamilies ?? ['IPv4']) as readonly AddressFamily[];
-  const taken = new Set(slices.map(({ metadata }) => metadata.name));
+  const nextName = sliceNamer(service, new Set(slices.map(({ metadata }) => metadata.name)));
   return families.flatMap((family) => {
     const groups = endpointGroups({ service, pods: selected, nodeOf: (name) => caches.of(nodes).get(name) }, family);
     const ofFamily = slices.filter(({ addressType }) => addressType === family);
-    return placeAll([...groups.values()], ofFamily).map((one) => sliceOf(service, family, one, taken));
+    return placeAll([...groups.values()], ofFamily).map((one) => sliceOf(service, family, one, nextName));
   });
 }
 
-function sliceOf(service: Service, family: AddressFamily, placed: PlacedSlice, taken: Set<string>): EndpointSlice {
+function sliceOf(service: Service, family: AddressFamily, placed: PlacedSlice, nextName: SliceNamer): EndpointSlice {
   const { existing, ports, endpoints } = placed;
   const labels = {
     ...service.metadata.labels,
@@ -115,8 +122,7 @@ function sliceOf(service: Service, family: AddressFamily, placed: PlacedSlice, t
     ...(service.spec.clusterIP === 'None' && { [headlessLabel]: '' }),
   };
   if (existing) return { ...existing, metadata: { ...existing.metadata, labels }, ports, endpoints };
-  const name = sliceName(service, { family, ports }, taken);
-  taken.add(name);
+  const name = nextName({ family, ports });
   const ownerReferences = [controllerReference(service)];
   return {
     apiVersion: 'discovery.k8s.io/v1',

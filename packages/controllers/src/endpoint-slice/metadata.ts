@@ -14,15 +14,23 @@ interface Purpose {
   readonly ports: readonly EndpointPort[];
 }
 
+export type SliceNamer = (purpose: Purpose) => string;
+
 /**
- * The Service's name plus a hash of the slice's family and ports, so a retried create cannot make a second slice.
+ * Returns a function that names the new slices of a Service, each differently. A name is the Service's name plus a hash of the
+ * slice's family and ports, so a retried create cannot make a second slice.
  * @param taken names to skip
  */
-export function sliceName({ metadata }: KubeObject, purpose: Purpose, taken: ReadonlySet<string>): string {
-  for (let ordinal = 0; ; ordinal++) {
-    const text = JSON.stringify([metadata.uid, purpose.family, purpose.ports, ordinal]);
-    const hash = createHash('sha256').update(text).digest('hex').slice(0, 10);
-    const name = `${metadata.name.slice(0, 52)}-${hash}`;
-    if (!taken.has(name)) return name;
-  }
+export function sliceNamer({ metadata }: KubeObject, taken: ReadonlySet<string> = new Set()): SliceNamer {
+  const nextOrdinals = new Map<string, number>();
+  return ({ family, ports }) => {
+    const purpose = JSON.stringify([metadata.uid, family, ports]).slice(0, -1);
+    for (let ordinal = nextOrdinals.get(purpose) ?? 0; ; ordinal++) {
+      const hash = createHash('sha256').update(`${purpose},${ordinal}]`).digest('hex').slice(0, 10);
+      const name = `${metadata.name.slice(0, 52)}-${hash}`;
+      if (taken.has(name)) continue;
+      nextOrdinals.set(purpose, ordinal + 1);
+      return name;
+    }
+  };
 }

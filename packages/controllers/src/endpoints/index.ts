@@ -5,7 +5,6 @@ import {
   type EndpointSubset,
   type Endpoints,
   type Service,
-  deepEqual,
   endpointSlices,
   endpoints,
   nodes,
@@ -148,13 +147,25 @@ function subsetsOf({ spec }: Service, groups: readonly EndpointGroup[]): readonl
     .filter(({ members }) => members.length > 0);
   // Only a headless Service may have no ports at all.
   if (!spec.ports?.length) return served;
-  const ports = new Map(served.flatMap((group) => group.ports).map((port) => [JSON.stringify(port), port]));
-  const subsets = new Map<string, Subset>();
-  for (const [, port] of [...ports].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    const serving = served.filter((group) => group.ports.some((one) => deepEqual(one, port)));
-    const key = serving.map((group) => served.indexOf(group)).join();
-    const members = serving.flatMap((group) => group.members);
-    subsets.set(key, { ports: [...(subsets.get(key)?.ports ?? []), port], members });
+  type Port = Subset['ports'][number];
+  const ports = new Map<string, { readonly port: Port; readonly groupIndexes: number[] }>();
+  for (const [index, group] of served.entries()) {
+    for (const port of group.ports) {
+      const key = JSON.stringify(port);
+      const known = ports.get(key) ?? { port, groupIndexes: [] };
+      ports.set(key, known);
+      known.groupIndexes.push(index);
+    }
+  }
+  const subsets = new Map<string, Subset & { readonly ports: Port[] }>();
+  for (const [, { port, groupIndexes }] of [...ports].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const key = groupIndexes.join();
+    const subset = subsets.get(key) ?? {
+      ports: [] as Port[],
+      members: groupIndexes.flatMap((index) => served[index]?.members ?? []),
+    };
+    subsets.set(key, subset);
+    subset.ports.push(port);
   }
   return [...subsets.values()];
 }

@@ -10,7 +10,6 @@ import {
   isNotFound,
   keyOf,
   nameKey,
-  nameOfKey,
 } from '@flotilla/api-client';
 import { type Index, wordOf } from '../caches/caches.ts';
 import { type EveryResource, resourceOfKind } from '../caches/every-resource.ts';
@@ -36,8 +35,11 @@ export interface Graph {
   /** The owner that a reference of the dependent names, if a cache shows it. */
   cachedOwner(dependent: KubeObject, reference: OwnerReference): Placed | undefined;
   dependentsOf(object: KubeObject): readonly Placed[];
-  /** Whether the owner that a reference names exists, asking the server when the cache does not show it. */
-  ownerOf(dependent: Placed, reference: OwnerReference, signal: AbortSignal): Promise<Owner>;
+  /** For each owner reference of the dependent: whether that owner exists. It asks the server about those that no cache shows. */
+  ownersOf(
+    dependent: Placed,
+    signal: AbortSignal,
+  ): Promise<readonly { readonly reference: OwnerReference; readonly owner: Owner }[]>;
 }
 
 /** `unknown`: the reference can't be resolved, so nothing may be concluded. */
@@ -66,28 +68,58 @@ export function createGraph(everyResource: EveryResource, client: ApiClient): Gr
       [...all.values()].flatMap(({ type, cache }) =>
         cache.find(byOwner, metadata.uid ?? '').map((object) => ({ type, object })),
       ),
-    async ownerOf({ type: dependentType, object }, reference, signal) {
-      const found = resourceOfKind(everyResource, reference);
-      if (!found) return { state: 'unknown' };
-      const { type, cache } = found;
-      const { name, uid } = reference;
-      // A namespaced object cannot own a cluster-scoped one. As in Kubernetes, such a dependent is never collected.
-      if (type.namespaced && !dependentType.namespaced) return { state: 'unknown' };
-      const at = nameKey(type.namespaced ? { namespace: object.metadata.namespace, name } : { name });
-      const cached = cache.get(at);
-      if (cached?.metadata.uid === uid) return { state: 'exists', object: cached };
-      // Caches of different resources are not equally new: a dependent may be seen before its owner.
-      try {
-        const live = await client.resource(type).get(nameOfKey(at), { signal });
-        return live.metadata.uid === uid ? { state: 'exists', object: live } : { state: 'absent' };
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-        // A NotFound that names no object means that the path is not served. The owner may still exist in another API
-        // version.
-        if (error.status.details?.name === undefined && (await hasMoved(client, type, signal))) throw error;
-        return { state: 'absent' };
-      }
+    async ownersOf({ type: dependentType, object }, signal) {
+      const { namespace, ownerReferences = [] } = object.metadata;
+      const reader = createOwnerReader(client, { namespace, signal });
+      const ownerOf = async (reference: OwnerReference): Promise<Owner> => {
+        const found = resourceOfKind(everyResource, reference);
+        if (!found) return { state: 'unknown' };
+        const { type, cache } = found;
+        const { name, uid } = reference;
+        // A namespaced object cannot own a cluster-scoped one. As in Kubernetes, such a dependent is never collected.
+        if (type.namespaced && !dependentType.namespaced) return { state: 'unknown' };
+        const cached = cache.get(nameKey(type.namespaced ? { namespace, name } : { name }));
+        // Caches of different resources are not equally new: a dependent may be seen before its owner.
+        const owner = cached?.metadata.uid === uid ? cached : await reader(type, name);
+        return owner?.metadata.uid === uid ? { state: 'exists', object: owner } : { state: 'absent' };
+      };
+      const owners = [];
+      for (const reference of ownerReferences) owners.push({ reference, owner: await ownerOf(reference) });
+      return owners;
     },
+  };
+}
+
+/** After this many reads for one dependent, whole resources are listed instead. An object may name thousands of owners. */
+const singleReadsMax = 16;
+
+/** Returns a function that reads the owners of one dependent from the server. It returns undefined for one that does not exist. */
+function createOwnerReader(
+  client: ApiClient,
+  { namespace, signal }: { readonly namespace: string | undefined; readonly signal: AbortSignal },
+): (type: ServedResource, name: string) => Promise<KubeObject | undefined> {
+  const lists = new Map<ServedResource, ReadonlyMap<string, KubeObject>>();
+  let singleReads = 0;
+  const unlessGone = async <T>(type: ServedResource, answer: Promise<T>): Promise<T | undefined> => {
+    try {
+      return await answer;
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+      // A NotFound that names no object means that the path is not served. The owner may still exist in another API
+      // version.
+      if (error.status.details?.name === undefined && (await hasMoved(client, type, signal))) throw error;
+      return undefined;
+    }
+  };
+  return async (type, name) => {
+    const resource = client.resource(type);
+    const scope = type.namespaced ? { namespace } : {};
+    if (singleReads++ < singleReadsMax) return await unlessGone(type, resource.get({ ...scope, name }, { signal }));
+    if (!lists.has(type)) {
+      const { items = [] } = (await unlessGone(type, resource.list({ ...scope, signal }))) ?? {};
+      lists.set(type, new Map(items.map((item) => [item.metadata.name, item])));
+    }
+    return lists.get(type)?.get(name);
   };
 }
 

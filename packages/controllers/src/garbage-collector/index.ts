@@ -63,11 +63,7 @@ function isWaiting(object: KubeObject): boolean {
 }
 
 async function collectIfOwnerless(placed: Placed, { graph, collector, signal }: Means): Promise<void> {
-  const references = placed.object.metadata.ownerReferences ?? [];
-  if (references.length === 0) return;
-  const owners = await Promise.all(
-    references.map(async (reference) => ({ reference, owner: await graph.ownerOf(placed, reference, signal) })),
-  );
+  const owners = await graph.ownersOf(placed, signal);
   const absent = owners.filter(({ owner }) => owner.state === 'absent');
   const waiting = owners.filter(
     ({ owner, reference }) =>

@@ -21,23 +21,27 @@ import { createMetricsReader } from './metrics.ts';
 import { type Memory, type Round, ableToScale, report, warn } from './round.ts';
 import { type Scaling, remember } from './scaling-rules.ts';
 import { proposalsOf, selectorProblem } from './selection.ts';
+import { createTurns } from './turns.ts';
 
 const periodMs = 15_000;
+const concurrentChecks = 5;
 
 export const horizontalPodAutoscalerController: ControllerDefinition = {
   name: 'horizontal-pod-autoscaler-controller',
   serviceAccount: 'horizontal-pod-autoscaler',
-  workers: 5,
+  // `createTurns` limits how many checks run at a time.
+  workers: Infinity,
   reads: [horizontalPodAutoscalers, pods],
   readsEverything: true,
   register(context) {
     const { caches, client, enqueueOn, everyResource } = context;
     const memories = new Map<string, Memory>();
-    const reader = createMetricsReader(client, (object) => {
+    const inTurn = createTurns(concurrentChecks);
+    const pluralOf = (object: autoscalingV2.CrossVersionObjectReference): string => {
       const found = resourceOfKind(everyResource, object);
       if (!found) throw new Error(noMatch(object));
       return wordOf(found.type);
-    });
+    };
     // Ignore changes of the autoscaler's own status: the next check is already scheduled.
     enqueueOn(horizontalPodAutoscalers, (autoscaler, change) => {
       const isSeen = autoscaler.status?.observedGeneration === autoscaler.metadata.generation;
@@ -45,9 +49,12 @@ export const horizontalPodAutoscalerController: ControllerDefinition = {
     });
 
     return async (key, signal) => {
-      const autoscaler = caches.of(horizontalPodAutoscalers).get(key);
-      if (!autoscaler) return void memories.delete(key);
-      await look({ context, memories, reader, autoscaler, signal });
+      if (!caches.of(horizontalPodAutoscalers).get(key)) return void memories.delete(key);
+      await inTurn(async (giveWay) => {
+        const autoscaler = caches.of(horizontalPodAutoscalers).get(key);
+        if (!autoscaler || signal.aborted) return;
+        await look({ context, memories, reader: createMetricsReader(client, pluralOf), autoscaler, giveWay, signal });
+      });
       return { requeueAfterMs: periodMs };
     };
   },

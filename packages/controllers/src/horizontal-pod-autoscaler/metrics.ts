@@ -53,11 +53,15 @@ const external = { group: 'external.metrics.k8s.io', version: 'v1beta1' };
 /** Metrics of custom APIs that name no window. */
 const defaultWindowMs = 60_000;
 
-/** @param pluralOf the resource of an object that a metric describes, e.g. `ingresses.networking.k8s.io` */
+/**
+ * Creates the reader for one check of one autoscaler. It reads the usage of the pods once, for all resource metrics.
+ * @param pluralOf the resource of an object that a metric describes, e.g. `ingresses.networking.k8s.io`
+ */
 export function createMetricsReader(
   client: ApiClient,
   pluralOf: (object: autoscalingV2.CrossVersionObjectReference) => string,
 ): MetricsReader {
+  let usage: Promise<{ readonly items: readonly PodMetrics[] }> | undefined;
   const values = async <T>(
     api: string,
     ref: Parameters<ApiClient['transport']['get']>[0],
@@ -71,10 +75,8 @@ export function createMetricsReader(
   return {
     async resource({ name, container }, { namespace, selector }, signal) {
       const api = 'resource metrics API';
-      const { items } = await asked(
-        api,
-        client.resource(podMetrics).list({ namespace, labelSelector: selector, signal }),
-      );
+      usage ??= client.resource(podMetrics).list({ namespace, labelSelector: selector, signal });
+      const { items } = await asked(api, usage);
       if (items.length === 0) throw new Error(`no metrics returned from ${api}`);
       return new Map(
         items.flatMap((metrics): [string, Sample][] => {

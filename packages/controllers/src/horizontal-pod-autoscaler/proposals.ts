@@ -9,7 +9,7 @@ import {
   quantityMillis,
 } from '@flotilla/api';
 import { isUnreachable } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { createBoundedMap, memoizedWeakly, messageOf } from '@flotilla/base';
 import { isReady } from '../pod/state.ts';
 import type { MetricsReader, Samples } from './metrics.ts';
 import { podGroups } from './pod-groups.ts';
@@ -223,16 +223,44 @@ function requestOf(
   };
   const ofPod = container === undefined ? millisOf(spec.resources?.requests) : undefined;
   if (ofPod !== undefined) return ofPod;
-  const sidecars = (spec.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
-  const counted = [...spec.containers, ...sidecars].filter((one) => container === undefined || one.name === container);
-  const amounts = counted.map((one: Container) => {
+  const { containers, totals } = runningContainers(spec);
+  const requestIn = (one: Container): number => {
     const millis = millisOf(one.resources?.requests);
     if (millis === undefined)
       throw new Error(`missing request for ${name} in container ${one.name} of Pod ${metadata.name}`);
     return millis;
-  });
-  return sum(amounts);
+  };
+  if (container !== undefined) {
+    const named = containers.get(container);
+    return named ? requestIn(named) : 0;
+  }
+  const { total, lacking } = totals.get(name) ?? totalOf(containers.values(), name);
+  totals.set(name, { total, lacking });
+  return lacking ? requestIn(lacking) : total;
 }
+
+interface Total {
+  readonly total: number;
+  /** The first container that does not request the resource. */
+  readonly lacking: Container | undefined;
+}
+
+function totalOf(containers: Iterable<Container>, resource: string): Total {
+  let total = 0;
+  for (const container of containers) {
+    const amount = container.resources?.requests?.[resource];
+    if (amount === undefined) return { total, lacking: container };
+    total += quantityMillis(amount);
+  }
+  return { total, lacking: undefined };
+}
+
+/** A pod's containers and sidecars by name, and the totals of their requests that were asked for. Each metric asks again. */
+const runningContainers = memoizedWeakly(({ containers, initContainers = [] }: Pod['spec']) => {
+  const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');
+  const byName = new Map([...containers, ...sidecars].map((one) => [one.name, one]));
+  return { containers: byName, totals: createBoundedMap<string, Total>(64) };
+});
 
 function sum(amounts: Iterable<number>): number {
   let total = 0;

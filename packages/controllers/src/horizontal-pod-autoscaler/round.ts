@@ -6,6 +6,7 @@ import type { Condition } from './decision.ts';
 import type { MetricsReader } from './metrics.ts';
 import type { Proposal } from './proposals.ts';
 import type { ScalingHistory } from './scaling-rules.ts';
+import type { GiveWay } from './turns.ts';
 
 type Autoscaler = autoscalingV2.HorizontalPodAutoscaler;
 
@@ -21,6 +22,7 @@ export interface Round {
   readonly memories: Map<string, Memory>;
   readonly reader: MetricsReader;
   readonly autoscaler: Autoscaler;
+  readonly giveWay: GiveWay;
   readonly signal: AbortSignal;
 }
 

@@ -62,6 +62,6 @@ export function rateLimit(direction: 'up' | 'down', { current, history, behavior
     return direction === 'up' ? Math.ceil((before * (100 + value)) / 100) : Math.trunc((before * (100 - value)) / 100);
   });
   const isLargest = (direction === 'up') === (selectPolicy !== 'Min');
-  const size = isLargest ? Math.max(...sizes) : Math.min(...sizes);
+  const size = sizes.reduce((a, b) => (isLargest ? Math.max(a, b) : Math.min(a, b)), isLargest ? -Infinity : Infinity);
   return direction === 'up' ? Math.max(size, current) : Math.min(size, current);
 }

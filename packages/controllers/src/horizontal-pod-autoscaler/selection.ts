@@ -8,6 +8,7 @@ import {
   parseQuantity,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
+import { createPacer } from '@flotilla/base';
 import { selectedPods } from '../pod/indexes.ts';
 import type { Undecided } from './decision.ts';
 import { type Proposal, type Unmeasured, proposalOf } from './proposals.ts';
@@ -25,7 +26,7 @@ export async function proposalsOf(
   { spec, status }: Scale,
   nowMs: number,
 ): Promise<readonly (Proposal | Unmeasured)[]> {
-  const { context, reader, autoscaler, signal } = round;
+  const { context, reader, autoscaler, giveWay, signal } = round;
   const { namespace = '' } = autoscaler.metadata;
   const { metrics = [], behavior } = autoscaler.spec;
   const { selector = '', replicas: present = 0 } = status ?? {};
@@ -40,7 +41,12 @@ export async function proposalsOf(
     tolerance: { up: shareOf(behavior?.scaleUp?.tolerance), down: shareOf(behavior?.scaleDown?.tolerance) },
     nowMs,
   };
-  const proposals = await Promise.all(metrics.map((metric) => proposalOf(metric, scaled, signal)));
+  const pace = createPacer(context.clock);
+  const proposals: (Proposal | Unmeasured)[] = [];
+  for (const metric of metrics) {
+    if (proposals.length > 0) await pace().then(giveWay);
+    proposals.push(await proposalOf(metric, scaled, signal));
+  }
   for (const one of proposals) if ('message' in one) warn(round, one.reason, one.message);
   return proposals;
 }

@@ -108,7 +108,7 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   // A surplus pod counts as a failure only if the job has failed.
   if (outcome?.type !== 'Failed') await untrack(context, plan.remove, signal);
   const removal = await writer.remove(job, plan.remove, signal);
-  const made = dying ? [] : plan.create.map((wanted) => jobPod(writer, job, wanted));
+  const made = dying ? [] : plan.create.map((wanted) => () => jobPod(writer, job, wanted));
   state.sync.action = plan.remove.length > 0 ? 'pods_deleted' : made.length > 0 ? 'pods_created' : 'tracking';
   const { failure: creation } = await writer.create(job, made, signal);
 

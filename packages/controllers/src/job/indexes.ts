@@ -1,13 +1,35 @@
 /** Sets of completion indexes, as a job's status writes them: `1,3-5,7`. */
 
+/** Includes both ends. */
+export interface IndexRange {
+  readonly first: number;
+  readonly last: number;
+}
+
 /** @param below indexes from this one on are left out: the job needs fewer by now. */
+export function parseRanges(text: string | undefined, below = Infinity): readonly IndexRange[] {
+  return (text ?? '').split(',').flatMap((part) => {
+    const [first = 0, last = first] = part.split('-').map(Number);
+    return part === '' || first >= below ? [] : [{ first, last: Math.min(last, below - 1) }];
+  });
+}
+
+/** Lists every index, so it is for a job's status only. A range in a spec may have billions of indexes. */
 export function parseIndexes(text: string | undefined, below = Infinity): Set<number> {
   const indexes = new Set<number>();
-  for (const part of (text ?? '').split(',').filter((one) => one !== '')) {
-    const [first = 0, last = first] = part.split('-').map(Number);
-    for (let index = first; index <= last && index < below; index++) indexes.add(index);
+  for (const { first, last } of parseRanges(text, below)) {
+    for (let index = first; index <= last; index++) indexes.add(index);
   }
   return indexes;
+}
+
+/** Counts the indexes that lie in one of the ranges. Both lists must be in increasing order. */
+export function countWithin(ranges: readonly IndexRange[], indexes: readonly number[]): number {
+  let position = 0;
+  return indexes.filter((index) => {
+    while ((ranges[position]?.last ?? Infinity) < index) position++;
+    return (ranges[position]?.first ?? Infinity) <= index;
+  }).length;
 }
 
 export function indexesText(indexes: Iterable<number>): string {

@@ -49,8 +49,8 @@ export function planPods(
       ? Math.min(active.length, parallelism)
       : Math.min(parallelism, open);
 
-  const surplus = isIndexed(job) ? duplicates(active, count, completions ?? 0) : [];
-  const rest = active.filter((pod) => !surplus.includes(pod));
+  const surplus = new Set(isIndexed(job) ? duplicates(active, count, completions ?? 0) : []);
+  const rest = active.filter((pod) => !surplus.has(pod));
   const remove = [...surplus, ...leastWanted(rest, rest.length - wanted)];
   // With this policy a pod keeps its place, and its index, until it has ended.
   const occupying = spec.podReplacementPolicy === 'Failed' ? pods.filter((pod) => !isFinished(pod)) : active;

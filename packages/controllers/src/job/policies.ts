@@ -1,7 +1,7 @@
 /** The policies of a job: which failures of pods end the job, count or are ignored, and which successes are enough. */
 import type { Job, Pod, PodFailurePolicyRule } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { parseIndexes } from './indexes.ts';
+import { countWithin, parseRanges } from './indexes.ts';
 
 export type FailureAction = 'FailJob' | 'FailIndex' | 'Ignore' | 'Count';
 
@@ -44,10 +44,13 @@ function conditionMatch({ onPodConditions = [] }: PodFailurePolicyRule, pod: Pod
 /** Why the indexes that have succeeded are enough; undefined when they are not. */
 export function successReached({ spec }: Job, succeeded: ReadonlySet<number>): string | undefined {
   const { completions = 0, successPolicy } = spec;
-  const rule = (successPolicy?.rules ?? []).findIndex(({ succeededIndexes, succeededCount }) => {
-    const counted = succeededIndexes === undefined ? undefined : parseIndexes(succeededIndexes, completions);
-    const reached = counted ? [...counted].filter((index) => succeeded.has(index)).length : succeeded.size;
-    return reached >= (succeededCount ?? counted?.size ?? Infinity);
+  if (!successPolicy) return undefined;
+  const sorted = [...succeeded].sort((a, b) => a - b);
+  const rule = successPolicy.rules.findIndex(({ succeededIndexes, succeededCount }) => {
+    if (succeededIndexes === undefined) return succeeded.size >= (succeededCount ?? Infinity);
+    const ranges = parseRanges(succeededIndexes, completions);
+    const listed = ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0);
+    return countWithin(ranges, sorted) >= (succeededCount ?? listed);
   });
   return rule < 0 ? undefined : `Matched rules at index ${rule}`;
 }

@@ -27,6 +27,9 @@ import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from './own-writes.ts';
 import { slowStart } from './slow-start.ts';
 
+/** A pod that differs from its template is built only when its turn comes: the template may be large, and a quota may refuse the first pod. */
+type PodDraft = Pod | (() => Pod);
+
 export interface Created {
   /** The pods that exist now. Only their metadata is sure to be as stored. */
   readonly made: readonly Pod[];
@@ -42,7 +45,7 @@ export interface PodWriter {
   settle(owner: KubeObject, signal: AbortSignal): Promise<boolean>;
   /** The pods that stay: neither being deleted, nor deleted by this term. */
   alive(owner: KubeObject, claimed: readonly Pod[]): readonly Pod[];
-  create(owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Created>;
+  create(owner: KubeObject, wanted: readonly PodDraft[], signal: AbortSignal): Promise<Created>;
   /** @returns the first failure, if there was one. */
   remove(owner: KubeObject, surplus: readonly Pod[], signal: AbortSignal): Promise<Error | undefined>;
   /** Makes a pod from the template, with a new random name. */
@@ -133,10 +136,10 @@ export function createPodWriter(
     deletedUids.set(uidOf(owner), (deletedUids.get(uidOf(owner)) ?? new Set<string>()).add(uid));
     recorder.record(owner, { type: 'Normal', reason: 'SuccessfulDelete', message: texts.deleted(owner, name) });
   };
-  const createAll = async (owner: KubeObject, wanted: readonly Pod[], signal: AbortSignal): Promise<Created> => {
+  const createAll = async (owner: KubeObject, wanted: readonly PodDraft[], signal: AbortSignal): Promise<Created> => {
     const made: Pod[] = [];
-    const failure = await slowStart(wanted, async (pod) => {
-      const answer = await create(owner, pod, signal);
+    const failure = await slowStart(wanted, async (draft) => {
+      const answer = await create(owner, typeof draft === 'function' ? draft() : draft, signal);
       if (answer) made.push(answer);
     });
     return { made, failure };

@@ -3,7 +3,7 @@
  * had a node, and the oldest of the finished ones beyond a threshold.
  */
 import { type Node, type Pod, isFinished, isTerminating, nodes, pods } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { readyOf } from '../node-lifecycle/conditions.ts';
@@ -43,7 +43,8 @@ export const podGarbageCollector: ControllerDefinition = {
     const vanishedNodes = async (signal: AbortSignal): Promise<readonly string[]> => {
       const named = caches.of(pods).valuesIn(byNode);
       const missing = named.filter((name) => !caches.of(nodes).get(name));
-      for (const name of missingSince.keys()) if (!missing.includes(name)) missingSince.delete(name);
+      const stillMissing = new Set(missing);
+      for (const name of missingSince.keys()) if (!stillMissing.has(name)) missingSince.delete(name);
       for (const name of missing) if (!missingSince.has(name)) missingSince.set(name, clock.monotonicMs());
       const due = missing.filter((name) => clock.monotonicMs() - (missingSince.get(name) ?? 0) >= quarantineMs);
       const gone = await Promise.all(due.map(async (name) => ((await isGone(context, name, signal)) ? [name] : [])));
@@ -53,33 +54,37 @@ export const podGarbageCollector: ControllerDefinition = {
     return async (_, signal) => {
       const cache = caches.of(pods);
       const orphans = (await vanishedNodes(signal)).flatMap((name) => cache.find(byNode, name));
-      await inBatches(orphans, (pod) => removeLost(context, { pod, message: 'PodGC: node no longer exists' }, signal));
+      const orphanFailures = await inBatches(orphans, (pod) =>
+        removeLost(context, { pod, message: 'PodGC: node no longer exists' }, signal),
+      );
       const stranded = caches
         .of(nodes)
         .list()
         .filter(isOutOfService)
         .flatMap(({ metadata }) => cache.find(byNode, metadata.name).filter(isTerminating));
-      await inBatches(stranded, (pod) =>
+      const strandedFailures = await inBatches(stranded, (pod) =>
         removeLost(context, { pod, message: 'PodGC: node is out of service' }, signal),
       );
-      await inBatches(unneeded(context), async (pod) => {
+      const unneededFailures = await inBatches(unneeded(context), async (pod) => {
         // A Job may wait for the end of a pod that never ran, and no kubelet will report it.
         if (!isFinished(pod)) await markPod(client, { pod, phase: 'Failed', nowMs: clock.wallMs() }, signal);
         await removePod(client, pod, { graceSeconds: 0, signal });
       });
+      const failures = [...orphanFailures, ...strandedFailures, ...unneededFailures];
+      if (failures.length > 0) throw failures.find(isLeaderFenced) ?? failures[0];
       return { requeueAfterMs: sweepEveryMs };
     };
   },
 };
 
-/** A failure does not stop the other pods. @throws the first failure, after all pods were handled. */
-async function inBatches(all: readonly Pod[], act: (pod: Pod) => Promise<void>): Promise<void> {
+/** A failure does not stop the other pods: the server may refuse every write to one pod, for example for its size. @returns the failures */
+async function inBatches(all: readonly Pod[], act: (pod: Pod) => Promise<void>): Promise<readonly unknown[]> {
   const failures: unknown[] = [];
   for (let start = 0; start < all.length; start += batchSize) {
     const outcomes = await Promise.allSettled(all.slice(start, start + batchSize).map(act));
     for (const outcome of outcomes) if (outcome.status === 'rejected') failures.push(outcome.reason);
   }
-  if (failures.length > 0) throw failures[0];
+  return failures;
 }
 
 /** Whether an administrator has marked the machine as off: its pods have ended. */

@@ -1,13 +1,13 @@
 /** The total usage of the objects in a namespace, as a quota counts it. */
 import {
-  type Amounts,
   type KubeObject,
+  type Quantity,
   type ResourceQuota,
+  addQuantities,
   countsTowards,
   isInScope,
   quotaUsage,
   resourceListOf,
-  sumOf,
 } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 
@@ -31,11 +31,14 @@ export function countedStatus(
   const { hard = {} } = quota.spec;
   const zero = { nanos: 0n, notation: 'decimal' } as const;
   const known = Object.keys(hard).filter((name) => counted.some(({ type }) => countsTowards(type, name)));
-  let used: Amounts = new Map(known.map((name) => [name, zero]));
+  const used = new Map<string, Quantity>(known.map((name) => [name, zero]));
   for (const { type, objects } of counted) {
-    for (const object of objects) {
-      if (isInScope(quota, type, object)) used = sumOf(used, quotaUsage(type, object, nowMs));
+    for (const object of objects.filter((one) => isInScope(quota, type, one))) {
+      for (const [name, amount] of quotaUsage(type, object, nowMs)) {
+        const sum = used.get(name);
+        if (sum) used.set(name, addQuantities(sum, amount));
+      }
     }
   }
-  return { hard, used: resourceListOf(new Map([...used].filter(([name]) => known.includes(name)))) };
+  return { hard, used: resourceListOf(used) };
 }

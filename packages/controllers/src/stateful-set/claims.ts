@@ -11,7 +11,7 @@ import {
   deepEqual,
   persistentVolumeClaims,
 } from '@flotilla/api';
-import { isAlreadyExists, keyOf } from '@flotilla/api-client';
+import { isAlreadyExists, nameKey } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { ControllerContext } from '../framework/controller.ts';
 import { claimName, memberName, ordinalOf } from './members.ts';
@@ -29,15 +29,15 @@ export async function ensureClaims(
 ): Promise<boolean> {
   const resource = client.resource(persistentVolumeClaims);
   const pod = memberName(set, ordinal);
-  for (const claim of memberClaims(set, ordinal)) {
-    const known = caches.of(persistentVolumeClaims).get(keyOf(claim));
+  for (const template of set.spec.volumeClaimTemplates ?? []) {
+    const name = claimName(set, { template: template.metadata.name, ordinal });
+    const known = caches.of(persistentVolumeClaims).get(nameKey({ namespace: set.metadata.namespace, name }));
     if (known?.metadata.deletionTimestamp !== undefined) return false;
-    if (known?.metadata.ownerReferences?.some(({ kind, name }) => kind === 'Pod' && name === pod) === true)
+    if (known?.metadata.ownerReferences?.some((owner) => owner.kind === 'Pod' && owner.name === pod) === true)
       return false;
     if (known) continue;
-    const { name } = claim.metadata;
     try {
-      await resource.create(claim, { signal });
+      await resource.create(memberClaim(set, ordinal, template), { signal });
       const message = `create Claim ${name} Pod ${pod} in StatefulSet ${set.metadata.name} success`;
       recorder.record(set, { type: 'Normal', reason: 'SuccessfulCreate', message });
     } catch (error) {
@@ -52,18 +52,22 @@ export async function ensureClaims(
 
 /** Builds the PersistentVolumeClaims of one StatefulSet replica. */
 export function memberClaims(set: StatefulSet, ordinal: number): readonly PersistentVolumeClaim[] {
-  return (set.spec.volumeClaimTemplates ?? []).map((template) => {
-    const { name, labels, annotations } = template.metadata;
-    const metadata = {
-      name: claimName(set, { template: name, ordinal }),
-      namespace: set.metadata.namespace,
-      labels: { ...labels, ...set.spec.selector.matchLabels },
-      annotations,
-      ...(retention(set).whenDeleted === 'Delete' && { ownerReferences: [controllerReference(set)] }),
-    };
-    return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: template.spec };
-  });
+  return (set.spec.volumeClaimTemplates ?? []).map((template) => memberClaim(set, ordinal, template));
 }
+
+function memberClaim(set: StatefulSet, ordinal: number, template: ClaimTemplate): PersistentVolumeClaim {
+  const { name, labels, annotations } = template.metadata;
+  const metadata = {
+    name: claimName(set, { template: name, ordinal }),
+    namespace: set.metadata.namespace,
+    labels: { ...labels, ...set.spec.selector.matchLabels },
+    annotations,
+    ...(retention(set).whenDeleted === 'Delete' && { ownerReferences: [controllerReference(set)] }),
+  };
+  return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: template.spec };
+}
+
+type ClaimTemplate = NonNullable<StatefulSet['spec']['volumeClaimTemplates']>[number];
 
 function retention({ spec }: StatefulSet): { readonly whenDeleted: string; readonly whenScaled: string } {
   const { whenDeleted = 'Retain', whenScaled = 'Retain' } = spec.persistentVolumeClaimRetentionPolicy ?? {};
@@ -85,11 +89,12 @@ export async function settleOwners(
     return whenDeleted === 'Delete' ? [controllerReference(set)] : [];
   };
   let changed = false;
-  for (const { metadata } of memberClaims(set, ordinal)) {
-    const claim = caches.of(persistentVolumeClaims).get(keyOf({ metadata }));
+  for (const template of set.spec.volumeClaimTemplates ?? []) {
+    const name = claimName(set, { template: template.metadata.name, ordinal });
+    const claim = caches.of(persistentVolumeClaims).get(nameKey({ namespace: set.metadata.namespace, name }));
     if (!claim || claim.metadata.deletionTimestamp !== undefined) continue;
-    const isOurs = ({ kind, name }: OwnerReference): boolean =>
-      (kind === 'StatefulSet' && name === set.metadata.name) || (kind === 'Pod' && name === pod.metadata.name);
+    const isOurs = ({ kind, name: owner }: OwnerReference): boolean =>
+      (kind === 'StatefulSet' && owner === set.metadata.name) || (kind === 'Pod' && owner === pod.metadata.name);
     const others = (claim.metadata.ownerReferences ?? []).filter((reference) => !isOurs(reference));
     // A claim has only one controller. If it has another one, this set must not delete it.
     const ownerReferences = others.some(({ controller }) => controller) ? others : [...others, ...wanted()];

@@ -43,7 +43,8 @@ export function memberPod(set: StatefulSet, ordinal: number, { template, revisio
     const persistentVolumeClaim = { claimName: claimName(set, { template: metadata.name, ordinal }) };
     return { name: metadata.name, persistentVolumeClaim };
   });
-  const others = (pod.spec.volumes ?? []).filter((volume) => !own.some((one) => one.name === volume.name));
+  const replaced = new Set(own.map((volume) => volume.name));
+  const others = (pod.spec.volumes ?? []).filter((volume) => !replaced.has(volume.name));
   const volumes = [...own, ...others];
   return {
     ...pod,
