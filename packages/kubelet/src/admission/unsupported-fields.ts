@@ -4,7 +4,7 @@
  * for. The pod is not failed: its controller would replace it at once, in an endless loop.
  */
 import { type Container, type Pod, type SecurityContext, type VolumeMount, podResources } from '@flotilla/api';
-import { isRecord } from '@flotilla/base';
+import { isRecord, memoizedWeakly } from '@flotilla/base';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { sharedLimits } from '../pod/pod-limits.ts';
 import { exceededLimit } from '../pod/pod-size.ts';
@@ -31,6 +31,15 @@ export function createFieldChecks(options: FieldChecksOptions): FieldChecks {
   const { ignores, rejects, ignoredAnnotations = [], recordEvent } = options;
   const reportedFields = new Set<string>();
   const reportedRejections = new Set<string>();
+  // All containers of a pod get the same answer, except for the ephemeral ones.
+  const messagesOf = memoizedWeakly((_: Pod) => new Map<string, string | undefined>());
+  const messageFor = (pod: Pod, container: Container): string | undefined => {
+    const messages = messagesOf(pod);
+    const key =
+      pod.spec.ephemeralContainers?.some(({ name }) => name === container.name) === true ? container.name : '';
+    if (!messages.has(key)) messages.set(key, rejectionMessage(pod, container, rejects));
+    return messages.get(key);
+  };
   return {
     warnAboutIgnored(pod) {
       const annotations = ignoredAnnotations
@@ -43,7 +52,7 @@ export function createFieldChecks(options: FieldChecksOptions): FieldChecks {
       recordEvent(pod, { type: 'Warning', reason: 'FieldsIgnored', message });
     },
     rejectionOf(pod, container) {
-      const message = rejectionMessage(pod, container, rejects);
+      const message = messageFor(pod, container);
       if (message === undefined) return undefined;
       const rejection = { reason: 'FieldsRefused', message };
       if (!reportedRejections.has(message)) recordEvent(pod, { type: 'Warning', ...rejection });
@@ -158,6 +167,10 @@ function profilesOf(
 
 /** No program writes to a projected volume, so it does not matter if the runtime cannot make it read-only. */
 function isProjected({ spec }: Pod, mount: VolumeMount | undefined): boolean {
-  const volume = spec.volumes?.find(({ name }) => name === mount?.name);
-  return (volume?.projected ?? volume?.secret ?? volume?.configMap ?? volume?.downwardAPI) !== undefined;
+  return mount !== undefined && projectedVolumes(spec).has(mount.name);
 }
+
+const projectedVolumes = memoizedWeakly(({ volumes = [] }: Pod['spec']): ReadonlySet<string> => {
+  const projected = volumes.filter((one) => one.projected ?? one.secret ?? one.configMap ?? one.downwardAPI);
+  return new Set(projected.map(({ name }) => name));
+});

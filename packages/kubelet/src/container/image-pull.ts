@@ -228,7 +228,7 @@ async function readPullSecrets(
   const namespace = pod.metadata.namespace ?? 'default';
   const found: Credentials[] = [];
   const unusable: string[] = [];
-  for (const { name = '' } of pod.spec.imagePullSecrets ?? []) {
+  for (const name of new Set(pod.spec.imagePullSecrets?.map((reference) => reference.name ?? ''))) {
     const secret = { kind: 'secret', namespace, name, optional: true } as const;
     const values = (await readConfigObject(client, secret, signal))?.values;
     const text = dockerConfigKeys.map((key) => values?.get(key)).find((value) => value !== undefined);

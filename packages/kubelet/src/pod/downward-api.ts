@@ -1,6 +1,6 @@
 /** The downward API: resolves `fieldRef` and `resourceFieldRef` for environment variables and volumes. */
 import { quantityMillis, quantityUnits, type Container, type Pod, type ResourceFieldSelector } from '@flotilla/api';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, memoizedWeakly } from '@flotilla/base';
 import { containerOf } from './pod-spec.ts';
 
 export interface DownwardNode {
@@ -31,9 +31,9 @@ export function fieldValue(pod: Pod, path: string, placement: PodPlacement): str
     case 'metadata.uid':
       return pod.metadata.uid ?? '';
     case 'metadata.labels':
-      return mapLines(pod.metadata.labels);
+      return mapLines(pod.metadata.labels ?? {});
     case 'metadata.annotations':
-      return mapLines(pod.metadata.annotations);
+      return mapLines(pod.metadata.annotations ?? {});
     case 'spec.nodeName':
       return placement.nodeName;
     case 'spec.serviceAccountName':
@@ -73,9 +73,9 @@ export function resourceValue(
 }
 
 /** `key="value"` lines sorted by key, as in a downward API volume. */
-function mapLines(map: Readonly<Record<string, string>> | undefined): string {
-  return Object.entries(map ?? {})
+const mapLines = memoizedWeakly((map: Readonly<Record<string, string>>): string =>
+  Object.entries(map)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`)
-    .join('\n');
-}
+    .join('\n'),
+);

@@ -7,6 +7,8 @@
  *
  * A reader sees the old files or the new ones, never some of each, and a kubelet that dies in between leaves either. Other names in the
  * directory are mount points, and stay. No link is followed: on a runtime without read-only mounts a container can change every one of them.
+ *
+ * A ConfigMap may have a hundred thousand keys, so every loop over files lets the kubelet's other work run in between.
  */
 import {
   chmodSync,
@@ -22,6 +24,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { type Pacer, createPacer, systemClock } from '@flotilla/base';
+import { removeTree } from '@flotilla/linux';
 import type { VolumeFiles } from './projection.ts';
 
 const dataLink = '..data';
@@ -41,7 +45,8 @@ export async function writeFilesAtOnce(
   mkdirSync(directory, { recursive: true });
   chmodSync(directory, 0o755);
   const current = currentVersion(directory);
-  if (current !== undefined && hasFiles(current, files)) return false;
+  const pace = createPacer(systemClock);
+  if (current !== undefined && (await hasFiles(current, files, pace))) return false;
   const draft = mkdtempSync(join(directory, `${versionName(nowMs)}.`));
   chmodSync(draft, 0o755);
   for (const [path, { bytes, mode }] of files) {
@@ -49,6 +54,7 @@ export async function writeFilesAtOnce(
     mkdirSync(dirname(file), { recursive: true, mode: 0o755 });
     writeFileSync(file, bytes);
     chmodSync(file, mode);
+    await pace();
   }
   await prepare?.(draft);
   const next = join(directory, '..data_tmp');
@@ -62,11 +68,13 @@ export async function writeFilesAtOnce(
   for (const name of names) {
     const link = join(directory, name);
     if (!lstatSync(link, { throwIfNoEntry: false })) symlinkSync(join(dataLink, name), link);
+    await pace();
   }
   for (const name of readdirSync(directory)) {
     const isCurrent = name === dataLink || join(directory, name) === draft || names.has(name);
     const isOwn = name.startsWith('..') || linkTarget(join(directory, name)) === join(dataLink, name);
-    if (isOwn && !isCurrent) rmSync(join(directory, name), { recursive: true, force: true });
+    if (isOwn && !isCurrent) await removeTree(join(directory, name));
+    await pace();
   }
   return true;
 }
@@ -88,19 +96,26 @@ function currentVersion(directory: string): string | undefined {
   return lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true ? path : undefined;
 }
 
-function hasFiles(directory: string, files: VolumeFiles): boolean {
-  const found = new Set(plainFilesIn(directory));
+async function hasFiles(directory: string, files: VolumeFiles, pace: Pacer): Promise<boolean> {
+  const found = await plainFilesIn(directory, pace);
   if (found.size !== files.size) return false;
-  return [...files].every(([path, { bytes }]) => {
+  for (const [path, { bytes }] of files) {
     const file = join(directory, path);
-    return found.has(file) && lstatSync(file).size === bytes.length && readFileSync(file).equals(bytes);
-  });
+    if (!found.has(file) || lstatSync(file).size !== bytes.length || !readFileSync(file).equals(bytes)) return false;
+    await pace();
+  }
+  return true;
 }
 
-function plainFilesIn(directory: string): string[] {
-  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
-    const path = join(directory, entry.name);
-    if (entry.isDirectory()) return plainFilesIn(path);
-    return entry.isFile() ? [path] : [];
-  });
+async function plainFilesIn(root: string, pace: Pacer): Promise<ReadonlySet<string>> {
+  const files = new Set<string>();
+  const open = [root];
+  for (let directory = open.pop(); directory !== undefined; directory = open.pop()) {
+    for (const entry of readdirSync(directory, { withFileTypes: true })) {
+      if (entry.isDirectory()) open.push(join(directory, entry.name));
+      if (entry.isFile()) files.add(join(directory, entry.name));
+    }
+    await pace();
+  }
+  return files;
 }

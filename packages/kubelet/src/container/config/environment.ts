@@ -1,6 +1,6 @@
 /** A container's environment: Service variables, `envFrom`, then `env`. `$(NAME)` sees the variables defined earlier. */
 import type { Container, EnvVar, Pod, Service } from '@flotilla/api';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, createPacer, systemClock } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../../pod/config-objects.ts';
 import { fieldValue, resourceValue, type PodPlacement } from '../../pod/downward-api.ts';
 import { expand } from '../../pod/pod-spec.ts';
@@ -21,8 +21,11 @@ export interface EnvironmentSources {
 /** The variables in definition order. @throws OperatingError `CONTAINER_CONFIG` */
 export async function containerEnvironment(
   container: Container,
-  sources: EnvironmentSources,
+  given: EnvironmentSources,
 ): Promise<ReadonlyMap<string, string>> {
+  const sources = { ...given, read: readingOnce(given.read) };
+  // Each of thousands of variables may come from a large object or file.
+  const pace = createPacer(systemClock);
   const variables = new Map(serviceVariables(sources.pod, sources.services));
   const namespace = sources.pod.metadata.namespace ?? 'default';
   const spend = execBudget('variables', sources.pod);
@@ -35,12 +38,14 @@ export async function containerEnvironment(
     const { name = '', optional = false } = configMapRef ?? secretRef ?? {};
     const values = (await sources.read({ kind, namespace, name, optional }))?.values;
     for (const [key, value] of values ?? []) define(prefix + key, value.toString());
+    await pace();
   }
   for (const variable of container.env ?? []) {
     const value = variable.valueFrom
       ? await valueFrom(variable, { container, sources })
       : expand(variable.value ?? '', variables, execBudget('variables'));
     if (value !== undefined) define(variable.name, value);
+    await pace();
   }
   for (const [name, value] of variables) {
     // The runtime's own error would quote the value.
@@ -49,6 +54,17 @@ export async function containerEnvironment(
     throw new OperatingError('CONTAINER_CONFIG', message);
   }
   return variables;
+}
+
+/** Reads each object once, however many variables name it. */
+function readingOnce(read: EnvironmentSources['read']): EnvironmentSources['read'] {
+  const objects = new Map<string, ConfigObject | undefined>();
+  return async (name) => {
+    const key = `${name.kind}/${name.name}`;
+    // An object that is missing is read again for a variable that needs it, which fails with the usual message.
+    if (!objects.get(key) && !(objects.has(key) && name.optional)) objects.set(key, await read(name));
+    return objects.get(key);
+  };
 }
 
 interface VariableContext {

@@ -67,8 +67,8 @@ function hostsText({ pod, addresses, aliases }: HostsFile): string {
   ];
   const ofHost = existsSync(hostsPath) ? readFileSync(hostsPath, 'utf8').trimEnd().split('\n') : [];
   const lines = ['# Kubernetes-managed hosts file.', ...(hostNetwork === true ? ofHost : own)];
-  if (hostAliases.length > 0) lines.push('', '# Entries added by HostAliases.', ...hostAliases.map(aliasLine));
-  return `${lines.join('\n')}\n`;
+  const added = hostAliases.length > 0 ? ['', '# Entries added by HostAliases.', ...hostAliases.map(aliasLine)] : [];
+  return `${[...lines, ...added].join('\n')}\n`;
 }
 
 function aliasLine({ ip, hostnames = [] }: HostAlias): string {

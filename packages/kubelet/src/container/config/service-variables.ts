@@ -2,6 +2,7 @@
 import { services as serviceKind, type Pod, type Service } from '@flotilla/api';
 import { createInformer, type ApiClient } from '@flotilla/api-client';
 import { timeoutSignal, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import { execBudget } from '../../pod/size-budget.ts';
 
 /** The Services of all namespaces. */
 export interface ServiceCache {
@@ -43,7 +44,15 @@ export function serviceVariables({ metadata, spec }: Pod, services: readonly Ser
   const isLinked = (service: Service): boolean =>
     spec.enableServiceLinks !== false && service.metadata.namespace === metadata.namespace;
   const seen = [...services.filter(isApi), ...services.filter((service) => isLinked(service) && !isApi(service))];
-  return new Map(seen.flatMap(variablesOf));
+  const spend = execBudget('Service variables, which enableServiceLinks: false turns off,');
+  const variables = new Map<string, string>();
+  for (const service of seen) {
+    for (const [name, value] of variablesOf(service)) {
+      spend(name.length + value.length);
+      variables.set(name, value);
+    }
+  }
+  return variables;
 }
 
 function variablesOf({ metadata, spec }: Service): (readonly [string, string])[] {
