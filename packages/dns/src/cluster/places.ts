@@ -9,18 +9,16 @@ export interface Place {
   readonly address: string;
   /** The pod's own, or its address with dashes. */
   readonly hostname: string;
-  /** Absent where the slice names none. */
-  readonly ports: EndpointSlice['ports'] | undefined;
 }
 
 export function endpointsOf(slices: readonly EndpointSlice[]): readonly Place[] {
   return slices
     .filter(({ addressType }) => addressType !== 'FQDN')
-    .flatMap(({ endpoints, ports }) =>
+    .flatMap(({ endpoints }) =>
       endpoints
         .filter(({ conditions }) => conditions?.ready !== false)
         .flatMap(({ addresses, hostname }) =>
-          addresses.map((address) => ({ address, hostname: hostname || dashesOf(address), ports })),
+          addresses.map((address) => ({ address, hostname: hostname || dashesOf(address) })),
         ),
     );
 }

@@ -10,7 +10,8 @@
  *     3.0.244.10.in-addr.arpa                  a reverse lookup
  */
 import { isIP } from 'node:net';
-import type { Service } from '@flotilla/api';
+import type { EndpointSlice, Service } from '@flotilla/api';
+import { memoizedWeakly } from '@flotilla/base';
 import type { Answer } from 'dns-packet';
 import { type Place, addressFromDashes, addressFromReverse, endpointsAt, endpointsOf } from './places.ts';
 import type { ClusterRecords } from './records.ts';
@@ -143,25 +144,32 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
   }
 
   function port(service: Service, { protocol, label }: PortLabels, question: NameQuestion): Found {
-    const named = isHeadless(service)
-      ? placesOf(service).flatMap(({ ports, address, hostname }) =>
-          (ports ?? []).map((one) => ({ ...one, address, target: `${hostname}.${nameOf(service)}` })),
-        )
-      : (service.spec.ports ?? []).flatMap((one) =>
-          addressesOf(service).map((address) => ({ ...one, address, target: nameOf(service) })),
-        );
-    const ofProtocol = named.filter((one) => one.name && (one.protocol ?? 'TCP').toLowerCase() === protocol);
-    if (label === undefined) return ofProtocol.length > 0 ? nothing : unknown;
-    const found = ofProtocol.filter(({ name }) => `_${name}` === label);
+    const listing: readonly (Service | EndpointSlice)[] = isHeadless(service)
+      ? records.slicesOf(service.metadata.namespace ?? '', service.metadata.name)
+      : [service];
+    const found = listing.flatMap((object) => {
+      const ofProtocol = namedPortsOf(object).get(protocol);
+      // Without a label, the question is only whether the protocol has any named port.
+      const number = label === undefined ? ofProtocol && 0 : ofProtocol?.get(label);
+      if (number === undefined) return [];
+      const targets =
+        'addressType' in object
+          ? endpointsOf([object]).map(({ address, hostname }) => ({
+              address,
+              target: `${hostname}.${nameOf(service)}`,
+            }))
+          : addressesOf(service).map((address) => ({ address, target: nameOf(service) }));
+      return targets.map((target) => ({ ...target, port: number }));
+    });
     if (found.length === 0) return unknown;
-    if (question.type !== 'SRV') return nothing;
+    if (label === undefined || question.type !== 'SRV') return nothing;
     const { name } = question;
     // The weights of a service's endpoints are the same.
     const targets = new Map(found.map((one) => [`${one.target}:${one.port}`, one]));
     const weight = Math.max(1, Math.floor(100 / targets.size));
     return {
       type: 'records',
-      answers: [...targets.values()].map(({ target, port: number = 0 }) => ({
+      answers: [...targets.values()].map(({ target, port: number }) => ({
         type: 'SRV',
         name,
         ttl,
@@ -195,6 +203,17 @@ interface PortLabels {
   readonly protocol: string;
   readonly label: string | undefined;
 }
+
+/** Protocol → label of the name, such as `_http` → port number. A question must not cost more for a Service with thousands of ports. */
+const namedPortsOf = memoizedWeakly((object: Service | EndpointSlice) => {
+  const byProtocol = new Map<string, Map<string, number>>();
+  for (const { name, protocol = 'TCP', port = 0 } of ('spec' in object ? object.spec.ports : object.ports) ?? []) {
+    if (!name) continue;
+    const byLabel = byProtocol.get(protocol.toLowerCase()) ?? new Map<string, number>();
+    byProtocol.set(protocol.toLowerCase(), byLabel.set(`_${name}`, port));
+  }
+  return byProtocol;
+});
 
 export function isHeadless({ spec }: Service): boolean {
   return spec.clusterIP === 'None';
