@@ -1,8 +1,8 @@
 /** Tells users about their Ingresses: the addresses in the status, and by events why one is not served as written. */
 import { type Ingress, type IngressClass, deepEqual, ingresses } from '@flotilla/api';
-import { type ApiClient, type EventRecorder, isConflict, isNotFound } from '@flotilla/api-client';
+import { type ApiClient, type EventRecorder, isConflict, isNotFound, isUnreachable } from '@flotilla/api-client';
 import { ingressUrls } from '@flotilla/api/urls';
-import type { Clock } from '@flotilla/base';
+import { type Clock, messageOf } from '@flotilla/base';
 import { classOf, ownIngresses, unservedMessage } from './routes/classes.ts';
 import { conflictsOf } from './routes/table.ts';
 
@@ -35,6 +35,7 @@ export function createReporter({ client, events, clock }: ReporterOptions): (now
   let published = new Set<string | undefined>();
   /** Warning → when it was recorded. */
   const told = new Map<string, number>();
+  let hasFailedWrites = false;
 
   const warn = (ingress: Ingress, event: { readonly reason: string; readonly message: string }): void => {
     const key = `${ingress.metadata.uid} ${event.message}`;
@@ -52,12 +53,17 @@ export function createReporter({ client, events, clock }: ReporterOptions): (now
       if (url) events.record(ingress, { type: 'Normal', reason: 'Sync', message: `Scheduled for sync: ${url}` });
     } catch (error) {
       // The Ingress has changed, so its next event repeats this write.
-      if (!isConflict(error) && !isNotFound(error)) throw error;
+      if (isConflict(error) || isNotFound(error)) return;
+      if (isUnreachable(error)) throw error;
+      // The server may refuse every write to one Ingress, for example for its size. The others must still get their addresses.
+      hasFailedWrites = true;
+      warn(ingress, { reason: 'StatusNotWritten', message: `Failed to publish the address: ${messageOf(error)}` });
     }
   };
 
   return async ({ all, classes, entryPoints, problems }) => {
     for (const [key, atMs] of told) if (clock.monotonicMs() - atMs > repeatMs) told.delete(key);
+    hasFailedWrites = false;
     const own = new Set(ownIngresses(all, classes));
     const others = all.filter((one) => !own.has(one));
     const released = others.filter(
@@ -84,6 +90,6 @@ export function createReporter({ client, events, clock }: ReporterOptions): (now
       if (isYoung && classOf(ingress, classes)) continue;
       warn(ingress, { reason: 'IngressClassNotServed', message: unservedMessage(ingress, classes) });
     }
-    return unserved.length + problems.length + conflicts.size > 0;
+    return hasFailedWrites || unserved.length + problems.length + conflicts.size > 0;
   };
 }

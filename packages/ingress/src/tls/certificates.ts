@@ -18,7 +18,7 @@ export function certificatesOf({ ingresses, secret, logger }: CertificateInput):
   const found = new Map<string, SecureContext>();
   for (const { metadata, spec } of [...ingresses].sort(byAge)) {
     for (const { hosts = [], secretName = '' } of spec.tls ?? []) {
-      const context = contextOf(secret(metadata.namespace ?? '', secretName), logger);
+      const context = cachedContext(secret(metadata.namespace ?? '', secretName), logger);
       const names = (hosts.length === 0 ? ['*'] : hosts).filter((host) => !found.has(host));
       if (context) names.forEach((host) => found.set(host, context));
     }
@@ -26,13 +26,21 @@ export function certificatesOf({ ingresses, secret, logger }: CertificateInput):
   return found;
 }
 
-function contextOf(secret: Secret | undefined, logger: Logger): SecureContext | undefined {
-  const [cert, key] = ['tls.crt', 'tls.key'].map((entry) => Buffer.from(secret?.data?.[entry] ?? '', 'base64'));
+/** Parsing a key takes milliseconds, and an Ingress may name one Secret thousands of times. */
+const contexts = new WeakMap<Secret, SecureContext | undefined>();
+
+function cachedContext(secret: Secret | undefined, logger: Logger): SecureContext | undefined {
+  if (secret && !contexts.has(secret)) contexts.set(secret, contextOf(secret, logger));
+  return secret && contexts.get(secret);
+}
+
+function contextOf(secret: Secret, logger: Logger): SecureContext | undefined {
+  const [cert, key] = ['tls.crt', 'tls.key'].map((entry) => Buffer.from(secret.data?.[entry] ?? '', 'base64'));
   if (!cert?.length || !key?.length) return undefined;
   try {
     return createSecureContext({ cert, key });
   } catch (error) {
-    logger.warn('invalid TLS certificate', { secret: secret?.metadata.name, reason: messageOf(error) });
+    logger.warn('invalid TLS certificate', { secret: secret.metadata.name, reason: messageOf(error) });
     return undefined;
   }
 }
