@@ -3,7 +3,7 @@
  * the number of pods, or 503.
  */
 import { type Server, createServer } from 'node:http';
-import { type EndpointSlice, type Service, portEndpoints } from '@flotilla/api';
+import { type EndpointSlice, type Service, type ServicePort, portEndpoints } from '@flotilla/api';
 import { type Clock, type Logger, limitConnections, messageOf } from '@flotilla/base';
 import { familiesOf } from './table/service-table.ts';
 
@@ -33,8 +33,13 @@ export function healthChecks({ services, slices, nodeName }: HealthCheckInput): 
       const { namespace: place, labels } = slice.metadata;
       return place === namespace && labels?.['kubernetes.io/service-name'] === name;
     });
-    const local = ports
-      .flatMap((one) => portEndpoints({ slices: own, port: one, family }))
+    // All ports of a slice have the same endpoints, so the first one that has any is enough.
+    const local = own
+      .flatMap((slice) => {
+        const endpointsAt = (one: ServicePort) => portEndpoints({ slices: [slice], port: one, family });
+        const served = ports.find((one) => endpointsAt(one).length > 0);
+        return served ? endpointsAt(served) : [];
+      })
       .filter((endpoint) => endpoint.isReady && endpoint.nodeName === nodeName);
     return [{ port, namespace, name, localEndpoints: new Set(local.map(({ address }) => address)).size }];
   });

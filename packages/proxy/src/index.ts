@@ -6,3 +6,6 @@ export { isPortRefused, substitutePortOf } from './table/substitute-port.ts';
 export type { Protocol, Route, RouteTable } from './table/route.ts';
 export { type ServiceTableInput, serviceTable } from './table/service-table.ts';
 export { type PortHolder, type PortHolderOptions, holdPort } from './userspace/port-holder.ts';
+export { healthChecks } from './health-checks.ts';
+export { TableContent } from './nftables/ruleset.ts';
+export { serviceRuleset } from './nftables/service-ruleset.ts';

@@ -149,6 +149,11 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     notices.denied(loser, { reason: 'PortInUse', message });
   };
 
+  const onSubset = (service: Service): void => {
+    const message =
+      'the Service has too many ports for its endpoints, so each node uses only some endpoints; split it into several Services';
+    events.record(subjectOf(service), { type: 'Warning', reason: 'TooManyPorts', message });
+  };
   const currentTable = (): RouteTable => {
     const [node] = informers.nodes.list();
     const slices = informers.slices.list();
@@ -163,6 +168,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       nodeLoadBalancers,
       suspects: suspects?.current(),
       onClash,
+      onSubset,
     });
   };
   const apply = async (): Promise<void> => {

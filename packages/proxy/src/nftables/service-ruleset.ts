@@ -10,7 +10,8 @@
  * The drawn number is the mark of the connection, and its high bits tell later rules about the route. Services with session affinity have chains of their own, because each endpoint remembers its clients.
  * Routes for all ports have the same maps without protocol and port, named `any-…`.
  */
-import { type IpFamily, ipFamilyOf } from '@flotilla/base';
+import { createHash } from 'node:crypto';
+import { type IpFamily, ipFamilyOf, memoizedWeakly } from '@flotilla/base';
 import { addressRanges, addressText, merged } from '../table/ranges.ts';
 import { type Endpoint, type Route, type RouteTable, placeText } from '../table/route.ts';
 import { hasChoiceMark } from './dead-endpoints.ts';
@@ -44,8 +45,7 @@ set refused { type ${destinationType}; }
 map any-services { type ${address} : verdict; }
 map any-endpoints { type ${address} . mark : ${address}; }
 set any-refused { type ${address}; }
-set limited { type ${destinationType}; }
-set admitted { type ${destinationType} . ${address}; flags interval; }
+map limited { type ${destinationType} : verdict; }
 set cluster { type ${address}; flags interval; }
 set addresses { type ${address}; }
 set themselves { type ${address} . ${address}; }
@@ -56,7 +56,7 @@ chain refuse {
 }
 chain arriving {
   type filter hook prerouting priority -110
-  ct state new ${destination} @limited ${destination} . ${ip} saddr != @admitted drop
+  ct state new ${destination} vmap @limited
 }
 chain unserved {
   ${destination} @refused goto refuse
@@ -105,10 +105,31 @@ export function serviceRuleset(table: RouteTable, { family, clusterRanges }: Ser
       const part = route.protocol === 'ANY' ? anyPortPartOf(route) : partOf(route);
       known.set(route, (entry = { family: ipFamilyOf(route.host), part }));
     }
-    if (entry.family === family) parts.push(entry.part);
+    if (entry.family !== family) continue;
+    parts.push(entry.part);
+    if (route.sourceRanges) parts.push(sourceCheckOf(route.sourceRanges)[family].part);
   }
   return parts;
 }
+
+/** The chain that drops clients outside of the ranges. All ports of a Service share it: rules grow with ports plus ranges, not their product. */
+const sourceCheckOf = memoizedWeakly((cidrs: readonly string[]) => {
+  const checkFor = (family: IpFamily): { readonly chain: string; readonly part: Part } => {
+    const { ip, address } = familySyntax[family];
+    const ranges = merged(cidrs.flatMap((cidr) => addressRanges(cidr, family))).map((range) =>
+      addressText(range, family),
+    );
+    const id = createHash('sha256').update(ranges.join()).digest('hex').slice(0, 32);
+    const [set, chain] = [`sources-${id}`, `admit-${id}`];
+    const part = {
+      sets: new Map([[set, `type ${address}; flags interval;`]]),
+      chains: new Map([[chain, [`${ip} saddr != @${set} drop`]]]),
+      elements: ranges.map((range) => [set, range, ''] as const),
+    };
+    return { chain, part };
+  };
+  return { IPv4: checkFor('IPv4'), IPv6: checkFor('IPv6') };
+});
 
 /** Only a pod on this node can reach itself through a Service. */
 function hairpinsOf(endpoints: readonly Endpoint[]): Part['elements'] {
@@ -193,10 +214,7 @@ function partOf(route: Route): Part {
     return affinityMs === undefined ? choose(places, mark) : remember(places, { timeoutMs: affinityMs, mark });
   };
 
-  if (sourceRanges) elements.push(['limited', key, '']);
-  for (const range of merged((sourceRanges ?? []).flatMap((cidr) => addressRanges(cidr, family)))) {
-    elements.push(['admitted', `${key} . ${addressText(range, family)}`, '']);
-  }
+  if (sourceRanges) elements.push(['limited', key, `jump ${sourceCheckOf(sourceRanges)[family].chain}`]);
   if (kind === 'cluster') elements.push(['addresses', host, '']);
   if (insideEndpoints.length > 0) elements.push(['inside', key, verdictFor(insideEndpoints, insideNumbers)]);
   const firstNumber = kind === 'external' && !route.insideEndpoints ? hiddenNumbers : 0;

@@ -13,11 +13,13 @@ import {
   type PortEndpoint,
   type Service,
   type ServicePort,
+  type coreV1,
   dockerAnnotations,
   hasNodePorts,
   portEndpoints,
 } from '@flotilla/api';
-import { type IpFamily, ipFamilyOf, shortIpv6 } from '@flotilla/base';
+import { type IpFamily, ipFamilyOf, memoizedWeakly, shortIpv6 } from '@flotilla/base';
+import { subsetSlices } from './endpoint-subset.ts';
 import { hostPortRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
 import { substitutePortOf } from './substitute-port.ts';
@@ -41,6 +43,8 @@ export interface ServiceTableInput {
   readonly suspects?: ReadonlySet<string> | undefined;
   /** Called for each load balancer on the node whose port belongs to another route. */
   readonly onClash?: (loser: Route, winner: Route) => void;
+  /** Called for a Service with so many ports that only some of its endpoints are used. */
+  readonly onSubset?: (service: Service) => void;
 }
 
 const serviceNameLabel = 'kubernetes.io/service-name';
@@ -121,8 +125,12 @@ function serviceRoutes(
     known.slices.length === slices.length &&
     known.slices.every((slice, i) => slice === slices[i]);
   if (known && isSame) return known.routes;
+  const used = subsetSlices(service, slices, { nodeName: input.node?.name, suspects: input.suspects });
+  if (used !== slices) input.onSubset?.(service);
   const routes = (service.spec.ports ?? [])
-    .flatMap((port) => familiesOf(service).flatMap((family) => routesOf(input, { service, port, slices, family })))
+    .flatMap((port) =>
+      familiesOf(service).flatMap((family) => routesOf(input, { service, port, slices: used, family })),
+    )
     // The kernel knows an address by its bits, and refuses a whole change that names one address twice.
     .map((route) => (route.host.includes(':') ? { ...route, host: shortIpv6(route.host) } : route))
     .map((route) => [routeKey(route), route] as const);
@@ -229,8 +237,12 @@ function healthiest(all: readonly PortEndpoint[]): readonly PortEndpoint[] {
 function hasNodeLoadBalancer({ spec, status }: Service, { port, protocol = 'TCP' }: ServicePort): boolean {
   const [first] = status?.loadBalancer?.ingress ?? [];
   if (spec.loadBalancerClass !== undefined || first?.ipMode !== 'Proxy') return false;
-  return (first.ports ?? []).some((given) => given.port === port && given.protocol === protocol);
+  return listedPorts(first).has(`${port}/${protocol}`);
 }
+
+const listedPorts = memoizedWeakly(
+  ({ ports = [] }: coreV1.LoadBalancerIngress) => new Set(ports.map(({ port, protocol }) => `${port}/${protocol}`)),
+);
 
 type Policy = Parameters<typeof usableEndpoints>[1];
 

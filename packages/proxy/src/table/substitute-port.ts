@@ -3,7 +3,7 @@
  */
 import { createServer } from 'node:net';
 import type { Service, ServicePort } from '@flotilla/api';
-import { codeOf } from '@flotilla/base';
+import { codeOf, memoizedWeakly } from '@flotilla/base';
 
 const firstFreePort = 1024;
 const offset = 8000;
@@ -13,9 +13,12 @@ export function substitutePortOf(
   { spec }: Pick<Service, 'spec'>,
   { port, protocol = 'TCP' }: ServicePort,
 ): number | undefined {
-  const isTaken = spec.ports?.some((other) => other.port === port + offset && (other.protocol ?? 'TCP') === protocol);
-  return port >= firstFreePort || isTaken === true ? undefined : port + offset;
+  return port >= firstFreePort || portsOf(spec).has(`${port + offset}/${protocol}`) ? undefined : port + offset;
 }
+
+const portsOf = memoizedWeakly(
+  ({ ports = [] }: Service['spec']) => new Set(ports.map(({ port, protocol = 'TCP' }) => `${port}/${protocol}`)),
+);
 
 /**
  * True if this process may not bind the port. It has to try, because sysctls and capabilities matter as well as the
