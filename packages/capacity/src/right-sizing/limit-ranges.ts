@@ -1,5 +1,6 @@
 /** The requests that LimitRanges admit for a container. A recommendation outside them would keep all new pods from being created. */
 import { type LimitRange, type Pod, podResources, quantityMillis } from '@flotilla/api';
+import { memoizedWeakly } from '@flotilla/base';
 import { type ResourceName, amountIn } from '../resources.ts';
 
 export interface Range {
@@ -42,11 +43,11 @@ function boundsOf({ min, max }: Item, name: ResourceName): Range {
 
 /** The containers share the bounds of a whole pod in proportion to their present sizes. */
 function rangeIn({ spec }: Pod, item: Item, { containerName, name, scalesLimit }: Sizing): Range | undefined {
-  const { resources } = spec.containers.find((one) => one.name === containerName) ?? {};
+  const { resources } = resourcesIn(spec).containers.get(containerName) ?? {};
   const own = amountIn(resources?.requests, name);
   if (!own) return undefined;
   const bounded = (side: 'requests' | 'limits'): number =>
-    amountIn(item.type === 'Pod' ? podResources(spec, side) : resources?.[side], name) ?? 0;
+    amountIn(item.type === 'Pod' ? resourcesIn(spec)[side] : resources?.[side], name) ?? 0;
   const [request, limit] = [bounded('requests'), bounded('limits')];
   const { min, max } = boundsOf(item, name);
   if (scalesLimit) return { min: min * (own / request), max: max / (Math.max(request, limit) / own) };
@@ -54,3 +55,10 @@ function rangeIn({ spec }: Pod, item: Item, { containerName, name, scalesLimit }
   const forRatio = ratio === undefined ? 0 : (1000 * limit) / quantityMillis(ratio);
   return { min: Math.max(min, forRatio) * (own / request), max: max * (own / request) };
 }
+
+/** Each container of a pod asks for these, for each resource and each limit. */
+const resourcesIn = memoizedWeakly((spec: Pod['spec']) => ({
+  containers: new Map(spec.containers.map((container) => [container.name, container])),
+  requests: podResources(spec, 'requests'),
+  limits: podResources(spec, 'limits'),
+}));
