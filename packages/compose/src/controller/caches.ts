@@ -21,6 +21,7 @@ import {
   withoutManagedFields,
 } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
+import { memoizedWeakly } from '@flotilla/base';
 import { managerLabel } from '../plan/placement.ts';
 import type { PlanInput } from '../plan/plan.ts';
 import type { LocalHost } from '../plan/subject.ts';
@@ -42,6 +43,12 @@ export function serviceKeyOf({ metadata }: KubeObject): string {
 export function balancedPorts({ spec }: Service): readonly string[] {
   return spec.type === 'LoadBalancer' ? (spec.ports ?? []).map(({ port, protocol }) => `${port}/${protocol}`) : [];
 }
+
+/** The ports that the Service's load balancer has got, in the form of `balancedPorts`. */
+const servedPorts = memoizedWeakly(({ status }: Service): ReadonlySet<string> => {
+  const [first] = status?.loadBalancer?.ingress ?? [];
+  return new Set(first?.ports?.map(({ port, protocol }) => `${port}/${protocol}`));
+});
 
 export function createCaches(term: ControllerTerm) {
   const parts = <T extends KubeObject>(
@@ -91,10 +98,6 @@ export function observe(
   const own = ownedBy(owned.Service, service);
   const all = caches.nodes.list();
   // A load balancer keeps its status while it asks for a port that it does not get.
-  const hasPort = ({ status }: Service, port: string): boolean => {
-    const [first] = status?.loadBalancer?.ingress ?? [];
-    return first?.ports?.some((one) => `${one.port}/${one.protocol}` === port) ?? false;
-  };
   return {
     service,
     cluster: {
@@ -110,7 +113,7 @@ export function observe(
     events: workloads.flatMap(({ metadata }) => caches.events.byIndex(byObject, metadata.uid ?? '')),
     isPortTaken: (port) =>
       owned.Service.byIndex(byPort, port).some(
-        (other) => serviceKeyOf(other) !== keyOf(service) && hasPort(other, port),
+        (other) => serviceKeyOf(other) !== keyOf(service) && servedPorts(other).has(port),
       ),
     nowMs,
   };

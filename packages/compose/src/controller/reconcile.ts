@@ -128,7 +128,8 @@ async function writeObject(
     ownerReferences: [{ ...controllerReference(service), blockOwnerDeletion: undefined }],
   };
   try {
-    for (const claim of claims) if (mountsClaim(wanted, claim)) await ensureClaim(writer, claim);
+    const mounted = mountedClaims(wanted);
+    for (const claim of claims) if (mounted.has(claim.metadata.name)) await ensureClaim(writer, claim);
     const written = await (!present
       ? resource.create({ ...wanted, metadata }, { signal })
       : resource.update({ ...(wanted.kind === 'Job' ? resized(present, wanted) : wanted), metadata }, { signal }));
@@ -144,9 +145,9 @@ async function writeObject(
   }
 }
 
-function mountsClaim(object: KubeObject, { metadata }: PersistentVolumeClaim): boolean {
+function mountedClaims(object: KubeObject): ReadonlySet<string | undefined> {
   const volumes = isWorkload(object) ? object.spec.template.spec?.volumes : undefined;
-  return volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === metadata.name) === true;
+  return new Set(volumes?.map(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName));
 }
 
 function isWorkload(object: KubeObject): object is Workload {

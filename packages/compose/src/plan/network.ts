@@ -80,7 +80,8 @@ export function networkObjects(subject: Subject, annotations: StringMap = {}): r
 /** The ports of the spec, with the numbers that were chosen for them. */
 export function publishedPorts(subject: Subject, services: readonly Service[]): readonly PublishedPort[] {
   const nodePorts = services.find(({ metadata }) => metadata.name === subject.name + freeSuffix)?.spec.ports;
-  const nodePortOf = (port: PublishedPort) => nodePorts?.find(({ name }) => name === servicePort(port).name)?.nodePort;
+  const byName = new Map(nodePorts?.map(({ name, nodePort }) => [name, nodePort]));
+  const nodePortOf = (port: PublishedPort) => byName.get(servicePort(port).name);
   const everywhere = (subject.spec.ports ?? []).filter((port) => !isOnHost(port));
   return [
     ...everywhere.map((port) => ({ ...port, published: port.published ?? nodePortOf(port) })),

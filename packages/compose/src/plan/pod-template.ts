@@ -11,6 +11,7 @@ import {
   labelProblems,
   withoutExpansion,
 } from '@flotilla/api';
+import { memoizedWeakly } from '@flotilla/base';
 import { networkLabel, revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';
 import type { FileMount, Mount, Resources, Task } from '../stack-service/stack-service.ts';
 import { hostPortsOf, isOnHost, networksOf, searchedNetworks } from './network.ts';
@@ -22,14 +23,14 @@ import { type Subject, ends, isGlobal, isJob, selectorOf } from './subject.ts';
 const drainSeconds = 2;
 
 /** Identifies what the replicas run. They are replaced when it changes. */
-export function revisionOf(subject: Subject): string {
+export const revisionOf = memoizedWeakly((subject: Subject): string => {
   const { spec } = subject;
   const { labels = {}, forceUpdate = 0, restart } = spec.task;
   const workload = [isGlobal(spec), isJob(spec), ends(spec), restart?.condition, restart?.maxAttempts];
   const retention = retentionOf(spec);
   const retained = retention ? [retention.containerId, retention.volumesId, imageOnlyTargets(subject)] : [];
   return shortHash(JSON.stringify([unlabeledTemplate(subject), sorted(labels), forceUpdate, workload, ...retained]), 8);
-}
+});
 
 /** @param slot the replica, for a workload that runs only one */
 export function podTemplateOf(subject: Subject, slot?: string): PodTemplateSpec {
@@ -172,9 +173,11 @@ interface MountedVolume {
 }
 
 function volumesOf({ mounts = [], files = [] }: Task): readonly MountedVolume[] {
+  const firstMounts = new Map<string, number>();
   const mounted = mounts.map((mount, index): MountedVolume => {
-    const isSameClaim = ({ type, source }: Mount): boolean => type === 'volume' && source === mount.source;
-    const first = mount.type === 'volume' && mount.source ? mounts.findIndex(isSameClaim) : index;
+    const claim = mount.type === 'volume' ? mount.source : undefined;
+    const first = claim ? (firstMounts.get(claim) ?? index) : index;
+    if (claim) firstMounts.set(claim, first);
     const name = `${mount.type}-${first}`;
     return {
       volume: first === index ? { name, ...sourceOf(mount) } : undefined,

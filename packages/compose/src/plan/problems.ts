@@ -3,6 +3,7 @@ import { isIP } from 'node:net';
 import type { StackServiceSpec } from '../stack-service/stack-service.ts';
 import { networksOf } from './network.ts';
 import { placementProblems } from './placement.ts';
+import { anonymousVolumesMax, countAnonymousVolumes } from './retention.ts';
 import { ends, isGlobal } from './subject.ts';
 
 /** Each of them may be a workload of its own. */
@@ -47,6 +48,8 @@ export function problemsOf(spec: StackServiceSpec): readonly string[] {
       spec.mode !== 'replicated-job' &&
       replicas > slotsMax &&
       `a service of Compose, or one that does not always restart, may have ${slotsMax} replicas at most`,
+    countAnonymousVolumes({ spec }) > anonymousVolumesMax &&
+      `the replicas of a service may have ${anonymousVolumesMax} anonymous volumes in all`,
   ];
   return problems.filter((problem) => problem !== false);
 }

@@ -15,6 +15,7 @@ import {
   missingImageVolumes,
   volumePerNodeAnnotation,
 } from '@flotilla/api';
+import { memoizedWeakly } from '@flotilla/base';
 import { anonymousVolumeLabel, serviceLabel, shortHash, slotLabel, targetAnnotation } from '../stack-service/names.ts';
 import type {
   AnonymousVolume,
@@ -39,8 +40,8 @@ type VolumeSubject = Pick<Subject, 'spec' | 'volumes'>;
 /** Returns the VOLUME directories of the image at which the task mounts nothing. */
 export function imageOnlyTargets({ spec, volumes }: VolumeSubject): readonly string[] {
   const { mounts = [], files = [] } = spec.task;
-  const declared = [...mounts, ...files].map(({ target }) => target);
-  return (volumes?.imageVolumes ?? []).filter((target) => !declared.includes(target));
+  const declared = new Set([...mounts, ...files].map(({ target }) => target));
+  return (volumes?.imageVolumes ?? []).filter((target) => !declared.has(target));
 }
 
 const isAnonymous = ({ type, source }: Mount): boolean => type === 'volume' && !source;
@@ -60,6 +61,14 @@ function volumeSlots(spec: StackServiceSpec): readonly string[] {
   return isGlobal(spec) ? [everyNodeSlot] : numberedSlots(spec);
 }
 
+/** The status lists every anonymous volume of every replica, and must fit into the store. */
+export const anonymousVolumesMax = 5_000;
+
+export function countAnonymousVolumes(subject: VolumeSubject): number {
+  const { spec } = subject;
+  return anonymousTargets(subject).length * (isGlobal(spec) ? 1 : (spec.replicas ?? 1));
+}
+
 interface RecordInput {
   readonly service: Pick<StackService, 'metadata'>;
   readonly pods: readonly Pod[];
@@ -72,7 +81,12 @@ export function nextVolumeRecord({ service, pods }: RecordInput, status: StackSe
   if (!retention) return { imageVolumes: status.imageVolumes, anonymousVolumes: status.anonymousVolumes };
   const { volumesId } = retention;
   const { name, uid, generation } = service.metadata;
-  const imageVolumes = [...new Set([...(status.imageVolumes ?? []), ...pods.flatMap(missingImageVolumes.read)])].sort();
+  const reported = [...new Set([...(status.imageVolumes ?? []), ...pods.flatMap(missingImageVolumes.read)])].sort();
+  // If the image has too many volumes, its pods go on waiting, and their status names the volumes.
+  const imageVolumes =
+    [reported, status.imageVolumes ?? []].find(
+      (some) => countAnonymousVolumes({ spec, volumes: { imageVolumes: some } }) <= anonymousVolumesMax,
+    ) ?? [];
   const targets = anonymousTargets({ spec, volumes: { imageVolumes } });
   const needed = volumeSlots(spec).flatMap((slot) =>
     targets.map((target): AnonymousVolume => {
@@ -81,7 +95,7 @@ export function nextVolumeRecord({ service, pods }: RecordInput, status: StackSe
       // With the generation, a replica that is removed and added again gets a new volume.
       const hash = shortHash(JSON.stringify([uid, generation, place]), 8);
       const fresh = named ? { claim: named, isNamed: true } : { claim: `${name}-${slot}-${hash}` };
-      return recorded.find((volume) => isAt(volume, place)) ?? { ...place, ...fresh };
+      return byPlace(recorded).get(placeKey(place)) ?? { ...place, ...fresh };
     }),
   );
   // Until an update has ended, old replicas may use their volumes, and a rollback needs them.
@@ -95,14 +109,24 @@ export function nextVolumeRecord({ service, pods }: RecordInput, status: StackSe
 
 type Place = Pick<AnonymousVolume, 'volumesId' | 'slot' | 'target'>;
 
-function isAt(volume: AnonymousVolume, { volumesId, slot, target }: Place): boolean {
-  return volume.volumesId === volumesId && volume.slot === slot && volume.target === target;
-}
+const placeKey = ({ volumesId, slot, target }: Place): string => JSON.stringify([volumesId, slot, target]);
+
+const byPlace = memoizedWeakly(
+  (volumes: readonly AnonymousVolume[]) =>
+    new Map(volumes.map((volume) => [placeKey(volume), volume] as const).reverse()),
+);
+
+/** Target → source, for the volumes that are mounted whole. */
+const wholeVolumesOf = memoizedWeakly(({ task: { mounts = [] } }: StackServiceSpec) => {
+  const whole = mounts.filter(({ type, subPath }) => type === 'volume' && !subPath);
+  return new Map(whole.map(({ target, source }) => [target, source]));
+});
 
 /** Docker Compose also hands a named volume on, if its target becomes that of an anonymous one. */
 function namedVolumeAt({ volumesId, slot, target }: Place, previous: StackServiceSpec): string | undefined {
-  if (previous.task.retention?.volumesId !== volumesId || !volumeSlots(previous).includes(slot)) return undefined;
-  return previous.task.mounts?.find((one) => one.type === 'volume' && one.target === target && !one.subPath)?.source;
+  // A job may have billions of replicas, so its slots must not be listed.
+  const hadSlot = isGlobal(previous) ? slot === everyNodeSlot : Number(slot) <= (previous.replicas ?? 1);
+  return hadSlot && previous.task.retention?.volumesId === volumesId ? wholeVolumesOf(previous).get(target) : undefined;
 }
 
 /** Returns the mounts of one replica, with a claim for each anonymous volume. */
@@ -114,8 +138,9 @@ export function replicaMounts(subject: Subject, slot: string | undefined): reado
   const replica = { volumesId: retention.volumesId, slot: isGlobal(spec) ? everyNodeSlot : (slot ?? '') };
   const fromImage = imageOnlyTargets(subject).map((target): Mount => ({ type: 'volume', target }));
   return [...mounts, ...fromImage].map((mount) => {
-    const volume = volumes?.anonymousVolumes?.find((one) => isAt(one, { ...replica, target: mount.target }));
-    return isAnonymous(mount) ? { ...mount, source: volume?.claim } : mount;
+    if (!isAnonymous(mount)) return mount;
+    const volume = byPlace(volumes?.anonymousVolumes ?? []).get(placeKey({ ...replica, target: mount.target }));
+    return { ...mount, source: volume?.claim };
   });
 }
 

@@ -45,16 +45,12 @@ export function workloadsOf(subject: Subject, pace: Pace): readonly Workload[] {
     return replicaSlots(subject)?.map((slot) => replicaDeployment(subject, slot)) ?? [deploymentOf(subject, pace)];
   }
   const { replicas = 1, maxConcurrent = replicas } = spec;
-  const job = (slot: string, counts: Partial<Job['spec']>, nodeSelector?: Record<string, string>): Job => {
-    const template = podTemplateOf(subject, slot);
-    const pod = { metadata: template.metadata, spec: template.spec && { ...template.spec, nodeSelector } };
-    return {
-      apiVersion: 'batch/v1',
-      kind: 'Job',
-      metadata: slotMetadata(subject, slot),
-      spec: { ...counts, ...retriesOf(subject, pod) },
-    };
-  };
+  const job = (slot: string, counts: Partial<Job['spec']>, nodeSelector?: Record<string, string>): Job =>
+    withLazySpec({ apiVersion: 'batch/v1', kind: 'Job', metadata: slotMetadata(subject, slot) }, () => {
+      const template = podTemplateOf(subject, slot);
+      const pod = { metadata: template.metadata, spec: template.spec && { ...template.spec, nodeSelector } };
+      return { ...counts, ...retriesOf(subject, pod) };
+    });
   if (isGlobal(spec)) {
     return eligibleNodes(subject).map((node) => {
       const { name, labels } = node.metadata;
@@ -67,16 +63,25 @@ export function workloadsOf(subject: Subject, pace: Pace): readonly Workload[] {
 
 function replicaDeployment(subject: Subject, slot: string): Deployment {
   const metadata = slotMetadata(subject, slot);
+  return withLazySpec({ apiVersion: 'apps/v1', kind: 'Deployment', metadata }, () => ({
+    selector: { matchLabels: metadata.labels },
+    template: podTemplateOf(subject, slot),
+    replicas: 1,
+    strategy: { type: 'Recreate' },
+    progressDeadlineSeconds: unlimited,
+  }));
+}
+
+/**
+ * A service may have hundreds of workloads, each with a template of the size of the service. Planning reads only their metadata,
+ * so a spec is built when it is first read, which is when its workload is written.
+ */
+function withLazySpec<const Head extends object, Spec>(head: Head, build: () => Spec): Head & { readonly spec: Spec } {
+  let spec: Spec | undefined;
   return {
-    apiVersion: 'apps/v1',
-    kind: 'Deployment',
-    metadata,
-    spec: {
-      selector: { matchLabels: metadata.labels },
-      template: podTemplateOf(subject, slot),
-      replicas: 1,
-      strategy: { type: 'Recreate' },
-      progressDeadlineSeconds: unlimited,
+    ...head,
+    get spec() {
+      return (spec ??= build());
     },
   };
 }
