@@ -166,7 +166,7 @@ export { applyMergePatch } from './patch/merge-patch.ts';
 export { applyPatchType, patchObject } from './patch/patch-object.ts';
 export type { PatchType, PatchRequest } from './patch/patch-object.ts';
 export { applyStrategicMergePatch } from './patch/strategic-merge-patch.ts';
-export { clashingHostPort, hostPortsOf } from './pod/host-ports.ts';
+export { clashingHostPort, hostPortsOf } from './scheduling/host-ports.ts';
 export { type FitCheck, type FitRejection, fitRejection, shortageOf } from './pod/node-fit.ts';
 export { isFinished, restartsAfter } from './pod/lifecycle.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';

@@ -1,7 +1,7 @@
 /** Node admission: whether a pod fits beside the pods on a node. Kubelets and simulated nodes share it. */
 import type { Pod, PodSpec, ResourceList } from '../object.ts';
 import { parseQuantity } from '../units/quantity.ts';
-import { clashingHostPort } from './host-ports.ts';
+import { clashingHostPort } from '../scheduling/host-ports.ts';
 import { podResources } from './total-requests.ts';
 
 export interface FitCheck {
