@@ -32,7 +32,7 @@ export function createFieldChecks(options: FieldChecksOptions): FieldChecks {
   const reportedFields = new Set<string>();
   const reportedRejections = new Set<string>();
   // All containers of a pod get the same answer, except for the ephemeral ones.
-  const messagesOf = memoizedWeakly((_: Pod) => new Map<string, string | undefined>());
+  const messagesOf = memoizedWeakly<Pod, Map<string, string | undefined>>(() => new Map());
   const messageFor = (pod: Pod, container: Container): string | undefined => {
     const messages = messagesOf(pod);
     const key =
