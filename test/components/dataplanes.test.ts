@@ -119,6 +119,29 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await make(node, { name: 'np6', spec: spec6, endpoints: [near6, far6] });
       await reachesAll(outside, nodeAddress6, [near6, far6], 30_086);
     },
+    async 'all ports of a load balancer admit only the clients in its source ranges'(_, { node, outside }) {
+      const ports = [tcp({ name: 'a', port: 8101 }), tcp({ name: 'b', port: 8102 })];
+      const spec = { type: 'LoadBalancer', allocateLoadBalancerNodePorts: false, clusterIP: '10.96.1.60', ports };
+      const status = { loadBalancer: { ingress: [{ ip: externalAddress, ipMode: 'VIP' }] } };
+      await make(node, { name: 'ranged', spec, endpoints: [near] });
+      for (const [range, isAdmitted] of [
+        ['10.243.0.1/32', true],
+        ['10.243.0.2/32', false],
+        ['10.243.0.0/24', true],
+      ] as const) {
+        const ranged = { ...spec, loadBalancerSourceRanges: ['192.0.2.0/24', range] };
+        const service = {
+          apiVersion: 'v1',
+          kind: 'Service',
+          metadata: { name: 'ranged', namespace },
+          spec: ranged,
+          status,
+        };
+        await node.follow({ what: 'apply', objects: { services: [service] } });
+        for (const { port } of ports)
+          await outside.askUntil(place(externalAddress, port), (answer) => isFrom(near)(answer) === isAdmitted);
+      }
+    },
     async 'with session affinity a client stays with its endpoint'(t, { node }) {
       const spec = { clusterIP: '10.96.1.3', sessionAffinity: 'ClientIP', ports: [tcp()] };
       await make(node, { name: 'affine', spec, endpoints: [near, ...far] });

@@ -151,7 +151,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
 
   const onSubset = (service: Service): void => {
     const message =
-      'the Service has too many ports for its endpoints, so each node uses only some endpoints; split it into several Services';
+      'the Service has so many ports that each node uses only some of its endpoints or external IPs; split it into several Services';
     events.record(subjectOf(service), { type: 'Warning', reason: 'TooManyPorts', message });
   };
   const currentTable = (): RouteTable => {

@@ -223,3 +223,40 @@ t.test('a load balancer on the node has only the ports in its status, and yields
   );
   t.same(clashes, ['web yields to later']);
 });
+
+t.test('a Service with very many ports serves all of them, with fewer endpoints on each node', async (t) => {
+  const endpoints = Array.from({ length: 100 }, (_, i) => ({
+    addresses: [`10.0.0.${i + 1}`],
+    nodeName: `n${i}`,
+    conditions: { ready: i % 2 === 0 },
+  }));
+  const chosen = (portCount: number, nodeName: string) => {
+    const ports = Array.from({ length: portCount }, (_, i) => ({ name: `p${i}`, port: i + 1, protocol: 'TCP' }));
+    let isSubset = false;
+    const routes = serviceTable({
+      services: [service('web', { clusterIP: '10.96.0.1', ports })],
+      slices: [slice('web', { endpoints, ports })],
+      nodePortAddresses: [],
+      node: { name: nodeName, zone: undefined },
+      onSubset: () => (isSubset = true),
+    });
+    t.equal(routes.size, portCount);
+    return {
+      isSubset,
+      addresses: routes.get(`TCP 10.96.0.1:${portCount}`)?.endpoints.map(({ address }) => address) ?? [],
+    };
+  };
+  const all = chosen(200, 'n0');
+  t.same([all.isSubset, all.addresses.length], [false, 50], 'up to 20,000 pairs, all ready endpoints are used');
+  const [here, there] = [chosen(2000, 'n2'), chosen(2000, 'n4')];
+  t.same([here.isSubset, here.addresses.length], [true, 10], 'ready endpoints come first');
+  t.equal(here.addresses[0], '10.0.0.3', "the node's own endpoint is among them");
+  t.notSame(here.addresses.slice(1).toSorted(), there.addresses.slice(1).toSorted());
+});
+
+t.test('a Service with very many ports is served only at its first external IPs', async (t) => {
+  const ports = Array.from({ length: 1000 }, (_, i) => ({ name: `p${i}`, port: i + 1, protocol: 'TCP' }));
+  const externalIPs = Array.from({ length: 21 }, (_, i) => `192.0.2.${i + 1}`);
+  const routes = table([service('web', { clusterIP: '10.96.0.1', ports, externalIPs })], []);
+  t.same([routes.has('TCP 192.0.2.20:1000'), routes.has('TCP 192.0.2.21:1')], [true, false]);
+});

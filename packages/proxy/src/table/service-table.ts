@@ -19,7 +19,7 @@ import {
   portEndpoints,
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, memoizedWeakly, shortIpv6 } from '@flotilla/base';
-import { subsetSlices } from './endpoint-subset.ts';
+import { servedExternalIps, subsetSlices } from './endpoint-subset.ts';
 import { hostPortRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
 import { substitutePortOf } from './substitute-port.ts';
@@ -43,7 +43,7 @@ export interface ServiceTableInput {
   readonly suspects?: ReadonlySet<string> | undefined;
   /** Called for each load balancer on the node whose port belongs to another route. */
   readonly onClash?: (loser: Route, winner: Route) => void;
-  /** Called for a Service with so many ports that only some of its endpoints are used. */
+  /** Called for a Service with so many ports that only some of its endpoints or external IPs are used. */
   readonly onSubset?: (service: Service) => void;
 }
 
@@ -126,10 +126,11 @@ function serviceRoutes(
     known.slices.every((slice, i) => slice === slices[i]);
   if (known && isSame) return known.routes;
   const used = subsetSlices(service, slices, { nodeName: input.node?.name, suspects: input.suspects });
-  if (used !== slices) input.onSubset?.(service);
+  const externalIPs = servedExternalIps(service);
+  if (used !== slices || externalIPs.length < (service.spec.externalIPs ?? []).length) input.onSubset?.(service);
   const routes = (service.spec.ports ?? [])
     .flatMap((port) =>
-      familiesOf(service).flatMap((family) => routesOf(input, { service, port, slices: used, family })),
+      familiesOf(service).flatMap((family) => routesOf(input, { service, port, slices: used, externalIPs, family })),
     )
     // The kernel knows an address by its bits, and refuses a whole change that names one address twice.
     .map((route) => (route.host.includes(':') ? { ...route, host: shortIpv6(route.host) } : route))
@@ -143,6 +144,7 @@ interface PortInput {
   readonly port: ServicePort;
   readonly slices: readonly EndpointSlice[];
   /** That of the endpoints. */
+  readonly externalIPs: readonly string[];
   readonly family: IpFamily;
 }
 
@@ -155,10 +157,10 @@ function routesOf(
     nodeLoadBalancers = false,
     suspects,
   }: ServiceTableInput,
-  { service, port, slices, family }: PortInput,
+  { service, port, slices, externalIPs, family }: PortInput,
 ): Route[] {
   const { metadata, spec, status } = service;
-  const { sessionAffinity, sessionAffinityConfig, externalIPs = [], loadBalancerSourceRanges: ranges = [] } = spec;
+  const { sessionAffinity, sessionAffinityConfig, loadBalancerSourceRanges: ranges = [] } = spec;
   const all = portEndpoints({ slices, port, family });
   const affine = sessionAffinity === 'ClientIP';
   const common = {
