@@ -126,3 +126,10 @@ t.test('a burst is written in batches, with pauses that follow how long the serv
   await pass(18_000);
   t.same(sizes, Array(15).fill(callsOfBatch).flat());
 });
+
+t.test('a long message is shortened', async (t) => {
+  const { recorder, recorded } = setUp();
+  recorder.record(about, { type: 'Warning', reason: 'Failed', message: 'x'.repeat(1_000_000) });
+  await recorder.flush();
+  t.equal((await recorded())[0]?.message, `${'x'.repeat(4096)} ...`);
+});
