@@ -34,6 +34,16 @@ export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';
 export { type JsonObject, isRecord, listOf, textOf } from './is-record.ts';
 export { countInterimResponses, limitInterimResponses } from './limits/interim-responses.ts';
+export {
+  type AddressHolder,
+  type TargetCheck,
+  type TargetTrust,
+  allowedAddresses,
+  checkName,
+  checkedDial,
+  isOwnAddress,
+  targetRefusal,
+} from './net/chosen-targets.ts';
 export { type BudgetLease, connectionBudget, createConnectionBudget } from './net/connection-budget.ts';
 export {
   type Dial,
@@ -42,6 +52,7 @@ export {
   type NetworkAccess,
   type Suspects,
   dialRemote,
+  dialResolved,
   dialTcp,
   isHostAndPort,
   remoteAddressesOf,

@@ -34,11 +34,18 @@ export interface NetworkAccess {
 export const dialTcp: Dial = ({ host, port }, options) => connected(connect({ host, port, noDelay: true }), options);
 
 /** Dials a host that somebody else has named. The name is resolved once, so it can't change after the check. */
-export const dialRemote: Dial = async ({ host, port }, options) => {
-  const addresses = await remoteAddressesOf(host);
+export const dialRemote: Dial = async (target, options) =>
+  dialResolved(target, await remoteAddressesOf(target.host), options);
+
+/** Dials a host at the given addresses, without resolving its name again. */
+export function dialResolved(
+  { host, port }: DialTarget,
+  addresses: readonly LookupAddress[],
+  options?: DialOptions,
+): Promise<Socket> {
   const known: LookupFunction = (_host, _options, found) => found(null, [...addresses]);
   return connected(connect({ host, port, noDelay: true, autoSelectFamily: true, lookup: known }), options);
-};
+}
 
 /** Resolves a name. Rejects with the code `ADDRESS_FORBIDDEN` if it leads to this machine's loopback or link */
 export async function remoteAddressesOf(host: string): Promise<readonly LookupAddress[]> {
