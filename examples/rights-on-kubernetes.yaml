@@ -34,7 +34,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: { name: 'flotilla:ingress-controller' }
 rules:
-  - { verbs: [list, watch], apiGroups: [''], resources: [nodes, secrets, services] }
+  - { verbs: [list, watch], apiGroups: [''], resources: [namespaces, nodes, pods, secrets, services] }
   - { verbs: [list, watch], apiGroups: [discovery.k8s.io], resources: [endpointslices] }
   - { verbs: [list, watch], apiGroups: [networking.k8s.io], resources: [ingresses, ingressclasses, servicecidrs] }
   - { verbs: [update], apiGroups: [networking.k8s.io], resources: [ingresses/status] }
@@ -45,3 +45,29 @@ kind: ClusterRoleBinding
 metadata: { name: 'flotilla:ingress-controller' }
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:ingress-controller' }
 subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'flotilla:ingress-controller' }]
+---
+# It records in ConfigMaps which namespace used a host first.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: { name: 'flotilla:ingress-controller', namespace: kube-system }
+rules:
+  - { verbs: [create, delete, list, update, watch], apiGroups: [''], resources: [configmaps] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: { name: 'flotilla:ingress-controller', namespace: kube-system }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: 'flotilla:ingress-controller' }
+subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'flotilla:ingress-controller' }]
+---
+# A kubelet reads the Pod Security level of its pods' namespaces. Without this, it treats all of them as tenants.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: 'flotilla:kubelet' }
+rules:
+  - { verbs: [get], apiGroups: [''], resources: [namespaces] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'flotilla:kubelet' }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:kubelet' }
+subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: Group, name: 'system:nodes' }]

@@ -1,5 +1,5 @@
 /**
- * The ingress controller. It listens, and watches services and secrets, only after there is an Ingress of one of its classes: in a cluster
+ * The ingress controller. It listens, and watches Services, pods and Secrets, only after there is an Ingress of one of its classes: in a cluster
  * without any, it costs only one watch.
  *
  * Promise: requests follow the Ingresses, services and certificates in its caches. Losing the API server changes nothing.
@@ -11,29 +11,33 @@ import {
   ingressClasses,
   ingresses,
   secrets,
-  serviceCidrs,
   services,
 } from '@flotilla/api';
 import { type ApiClient, createEventRecorder, createInformer, keyOf, nameKey } from '@flotilla/api-client';
 import {
   type Clock,
+  type Dial,
   type Logger,
   type NetworkAccess,
   type Running,
   type Suspects,
   type Timer,
+  checkedDial,
+  codeOf,
   createTaskGroup,
-  isLoopbackAddress,
   messageOf,
   ownNetwork,
   systemClock,
 } from '@flotilla/base';
-import { guardedDial } from './proxy/guarded-dial.ts';
-import { createHttpProxy } from './proxy/http-proxy.ts';
+import { nextRecords, orderedClaims } from './hosts/claims.ts';
+import { hostOwners, readSharedHosts } from './hosts/owners.ts';
+import { createRecordStore } from './hosts/records.ts';
+import { type ProxyTarget, createHttpProxy } from './proxy/http-proxy.ts';
 import type { Listening } from './proxy/listeners.ts';
-import { ownIngresses } from './routes/classes.ts';
+import { createBackendChecks } from './routes/backend-check.ts';
+import { isOwnClass, ownIngresses } from './routes/classes.ts';
 import { destinationsOf } from './routes/destinations.ts';
-import { routeTable } from './routes/table.ts';
+import { type Backend, routeTable } from './routes/table.ts';
 import { type EntryPoints, createReporter } from './status.ts';
 import type { Certificates } from './tls/certificates.ts';
 
@@ -97,38 +101,50 @@ export function startIngress(options: IngressOptions): Promise<IngressController
       },
     }),
     secrets: createInformer(client, secrets, { ...common, fieldSelector: 'type=kubernetes.io/tls' }),
-    ranges: createInformer(client, serviceCidrs, common),
   };
+  const checks = createBackendChecks({ client, services: backends.services, network, ...common });
+  const hostRecords = createRecordStore({ client, selectOwn: (all) => ownIngresses(all, classes.list()), ...common });
+  const reporter = createReporter({ client, events, clock });
   const lookup = {
     service: (namespace: string, name: string) => backends.services.get(nameKey({ namespace, name })),
     slicesOf: (namespace: string, name: string) => backends.slices.byIndex(byService, `${namespace}/${name}`),
     suspects: () => options.suspects?.current(),
   };
-  /** The API servers keep their range of services in the object `kubernetes`. */
-  const isOnLoopback = (): boolean => {
-    const [range = ''] = backends.ranges.get(nameKey({ name: 'kubernetes' }))?.spec?.cidrs ?? [];
-    return isLoopbackAddress(range.split('/')[0] ?? '');
+
+  const targetsOf = (backend: Backend): readonly ProxyTarget[] => {
+    const { targets, areEndpoints } = destinationsOf(backend, lookup, turn++);
+    const trust = checks.trustIn(backend.namespace, { isEndpoint: areEndpoints });
+    const dial: Dial = (target, dialOptions) =>
+      checkedDial(network.dial, checks.checkFor(backend.namespace, trust))(target, dialOptions).catch(
+        (error: unknown) => {
+          if (codeOf(error) === 'ADDRESS_FORBIDDEN') reporter.backendRefused(backend, messageOf(error));
+          throw error;
+        },
+      );
+    const pool = `${backend.namespace} ${trust}`;
+    return targets.map(({ host, port }) => ({ host, port, dial, pool }));
   };
 
+  let owners = hostOwners([]);
   let table = routeTable([]);
   let certificates: Certificates = new Map();
   let turn = 0;
   const proxy = createHttpProxy({
     find(destination) {
       const backend = table.find(destination);
-      return backend && destinationsOf(backend, lookup, turn++);
+      return backend && targetsOf(backend);
     },
-    network: { dial: guardedDial(network.dial, isOnLoopback) },
     clock,
     logger,
   });
 
   let following: Promise<void> | undefined;
   const follow = async (): Promise<void> => {
-    const all = Object.values(backends);
+    const all = [...Object.values(backends), ...Object.values(checks.informers), hostRecords.informer];
     for (const informer of all) informer.start(group);
     await Promise.all(all.map((informer) => informer.waitForSync(group.signal)));
-    backends.secrets.onChange({ added: schedule, updated: schedule, deleted: schedule });
+    for (const informer of [backends.secrets, hostRecords.informer])
+      informer.onChange({ added: schedule, updated: schedule, deleted: schedule });
     const ifPublished = (service: Service): void => (keyOf(service) === publishService ? schedule() : undefined);
     backends.services.onChange({ added: ifPublished, updated: ifPublished, deleted: ifPublished });
   };
@@ -140,7 +156,6 @@ export function startIngress(options: IngressOptions): Promise<IngressController
   }
   /** Each listener serves whether or not the other can. @returns the problems of those that can't */
   const serve = async (own: readonly Ingress[]): Promise<readonly string[]> => {
-    await (following ??= follow());
     // TLS and HTTP/2 are loaded only now: most clusters never need them.
     const [{ listen }, { certificateFor, certificatesOf }] = await Promise.all([
       import('./proxy/listeners.ts'),
@@ -148,7 +163,12 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     ]);
     const secret = (namespace: string, name: string) => backends.secrets.get(nameKey({ namespace, name }));
     certificates = certificatesOf({ ingresses: own, secret, logger });
-    const serving = { clock, proxy, certificateFor: (name: string) => certificateFor(certificates, name) };
+    const certify = (name: string) =>
+      certificateFor(certificates, name, {
+        namespaces: table.namespacesOf(name),
+        suppliesDefaults: owners.suppliesDefaults,
+      });
+    const serving = { clock, proxy, certificateFor: certify };
     const problems: string[] = [];
     for (const listener of listeners.filter(({ open }) => !open)) {
       try {
@@ -172,14 +192,27 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     return published.map(({ ip, ports }) => ({ ...(ip && { ip }), ...(ports && { ports }) }));
   };
 
-  const report = createReporter({ client, events, clock });
   /** @returns whether it should be repeated */
   const settle = async (): Promise<boolean> => {
+    if (following || ownIngresses(known.list(), classes.list()).length > 0) await (following ??= follow());
     const now = { all: known.list(), classes: classes.list() };
     const own = ownIngresses(now.all, now.classes);
-    table = routeTable(own);
-    const problems = own.length > 0 || following ? await serve(own) : [];
-    return await report({ ...now, entryPoints: entryPoints(), problems });
+    const { records, replace } = hostRecords.read();
+    const claims = orderedClaims(own, records);
+    const shared = readSharedHosts(now.classes.filter(isOwnClass));
+    owners = hostOwners(claims, shared.namespaces);
+    table = routeTable(own, owners);
+    const problems = following ? await serve(own) : [];
+    const situation = { ...now, owners, sharingProblems: shared.problems, entryPoints: entryPoints(), problems };
+    // Hosts are recorded before their Ingresses get an address. If that fails, the Ingresses are served and told all the same.
+    const isRecorded = await replace(nextRecords(claims)).then(
+      () => true,
+      (error: unknown) => {
+        if (!group.signal.aborted) logger.warn('failed to record the owners of hosts', { reason: messageOf(error) });
+        return false;
+      },
+    );
+    return (await reporter.report(situation)) || !isRecorded;
   };
 
   let retry: Timer | undefined;

@@ -1,16 +1,26 @@
 /** Tells users about their Ingresses: the addresses in the status, and by events why one is not served as written. */
 import { type Ingress, type IngressClass, deepEqual, ingresses } from '@flotilla/api';
-import { type ApiClient, type EventRecorder, isConflict, isNotFound, isUnreachable } from '@flotilla/api-client';
+import {
+  type ApiClient,
+  type EventDraft,
+  type EventRecorder,
+  isConflict,
+  isNotFound,
+  isUnreachable,
+} from '@flotilla/api-client';
 import { ingressUrls } from '@flotilla/api/urls';
 import { type Clock, messageOf } from '@flotilla/base';
+import type { HostOwners, SharedHosts } from './hosts/owners.ts';
 import { classOf, ownIngresses, unservedMessage } from './routes/classes.ts';
-import { conflictsOf } from './routes/table.ts';
+import { type Backend, conflictsOf } from './routes/table.ts';
 
 export type EntryPoints = NonNullable<NonNullable<NonNullable<Ingress['status']>['loadBalancer']>['ingress']>;
 
 interface Situation {
   readonly all: readonly Ingress[];
   readonly classes: readonly IngressClass[];
+  readonly owners: HostOwners;
+  readonly sharingProblems: SharedHosts['problems'];
   readonly entryPoints: EntryPoints;
   /** A sentence for each address at which the controller can't listen. */
   readonly problems: readonly string[];
@@ -29,19 +39,26 @@ const repeatMs = 30 * 60_000;
 
 const shownBy = ({ status }: Ingress): EntryPoints => status?.loadBalancer?.ingress ?? [];
 
-/** The function resolves to whether something is amiss, so that it should be called again later. Calls must not overlap. */
-export function createReporter({ client, events, clock }: ReporterOptions): (now: Situation) => Promise<boolean> {
+interface Reporter {
+  /** Resolves to whether something is amiss, so that it should be called again later. Calls must not overlap. */
+  report(now: Situation): Promise<boolean>;
+  /** Says why the controller did not connect to a backend. */
+  backendRefused(backend: Backend, reason: string): void;
+}
+
+export function createReporter({ client, events, clock }: ReporterOptions): Reporter {
   /** The uids of the Ingresses whose status is this controller's. */
   let published = new Set<string | undefined>();
   /** Warning → when it was recorded. */
   const told = new Map<string, number>();
   let hasFailedWrites = false;
 
-  const warn = (ingress: Ingress, event: { readonly reason: string; readonly message: string }): void => {
-    const key = `${ingress.metadata.uid} ${event.message}`;
-    if (told.has(key)) return;
+  /** @param topic warnings with the same topic count as repeats */
+  const warn = (about: Ingress | IngressClass, event: Omit<EventDraft, 'type'>, topic = event.message): void => {
+    const key = `${about.metadata.uid} ${topic}`;
+    if (clock.monotonicMs() - (told.get(key) ?? -Infinity) <= repeatMs) return;
     told.set(key, clock.monotonicMs());
-    events.record(ingress, { type: 'Warning', ...event });
+    events.record(about, { type: 'Warning', ...event });
   };
 
   const publish = async (ingress: Ingress, entryPoints: EntryPoints): Promise<void> => {
@@ -61,7 +78,7 @@ export function createReporter({ client, events, clock }: ReporterOptions): (now
     }
   };
 
-  return async ({ all, classes, entryPoints, problems }) => {
+  const report: Reporter['report'] = async ({ all, classes, owners, sharingProblems, entryPoints, problems }) => {
     for (const [key, atMs] of told) if (clock.monotonicMs() - atMs > repeatMs) told.delete(key);
     hasFailedWrites = false;
     const own = new Set(ownIngresses(all, classes));
@@ -71,12 +88,14 @@ export function createReporter({ client, events, clock }: ReporterOptions): (now
     );
     published = new Set([...own, ...released].map(({ metadata }) => metadata.uid));
     for (const ingress of released) await publish(ingress, []);
-    const conflicts = conflictsOf([...own]);
+    for (const { ingressClass, message } of sharingProblems)
+      warn(ingressClass, { reason: 'InvalidSharedHosts', message });
+    const conflicts = conflictsOf([...own], owners);
     for (const ingress of own) {
       const conflict = conflicts.get(ingress);
       // With an address, its URL would lead to the other Ingress's pods.
       await publish(ingress, conflict?.isTotal ? [] : entryPoints);
-      for (const message of conflict?.messages ?? []) warn(ingress, { reason: 'RouteConflict', message });
+      for (const event of conflict?.events ?? []) warn(ingress, event);
       for (const message of problems) warn(ingress, { reason: 'ListenFailed', message });
       const ignored = Object.keys(ingress.metadata.annotations ?? {}).filter((key) =>
         key.includes('.ingress.kubernetes.io/'),
@@ -91,5 +110,14 @@ export function createReporter({ client, events, clock }: ReporterOptions): (now
       warn(ingress, { reason: 'IngressClassNotServed', message: unservedMessage(ingress, classes) });
     }
     return hasFailedWrites || unserved.length + problems.length + conflicts.size > 0;
+  };
+
+  return {
+    report,
+    backendRefused({ ingress, backend: { service } }, reason) {
+      const message = `Not connecting to the backend of Service ${service?.name}: ${reason}. Point the Service at pods of this namespace or at a host outside the cluster`;
+      // A name can resolve to ever new addresses, so the reason is not part of the topic.
+      warn(ingress, { reason: 'BackendRefused', message }, `backend ${service?.name}`);
+    },
   };
 }

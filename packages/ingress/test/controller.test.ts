@@ -7,7 +7,16 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import WebSocket, { WebSocketServer } from 'ws';
-import { endpointSlices, events, ingressClasses, ingresses, secrets, serviceCidrs, services } from '@flotilla/api';
+import {
+  endpointSlices,
+  events,
+  ingressClasses,
+  ingresses,
+  namespaces,
+  secrets,
+  serviceCidrs,
+  services,
+} from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
 import { silentLogger, sleep, systemClock } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
@@ -62,6 +71,9 @@ t.test('requests come to pods by host, over TLS, HTTP/2 and WebSockets too', asy
   sockets.on('connection', (socket) => socket.on('message', (data: Buffer) => socket.send(`echo ${data.toString()}`)));
   await publish(client, 'web', [deadPort, portOf(pod)]);
   await publish(client, 'empty', []);
+  await client
+    .resource(namespaces)
+    .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' }, spec: {} });
   await client.resource(serviceCidrs).create({
     apiVersion: 'networking.k8s.io/v1',
     kind: 'ServiceCIDR',
@@ -199,7 +211,8 @@ t.test('an Ingress whose routes an older one serves has no address until that on
   const client = createMemoryServer().client();
   const apiVersion = 'networking.k8s.io/v1';
   const spec = { controller: controllerName };
-  await client.resource(ingressClasses).create({ apiVersion, kind: 'IngressClass', metadata: { name: 'ours' }, spec });
+  const metadata = { name: 'ours', annotations: { 'flotilla.dev/shared-hosts': 'shop.localhost=*' } };
+  await client.resource(ingressClasses).create({ apiVersion, kind: 'IngressClass', metadata, spec });
   const create = async (namespace: string, ...prefixes: readonly string[]) => {
     const backend = { service: { name: 'web', port: { number: 80 } } };
     const paths = prefixes.map((path) => ({ path, pathType: 'Prefix' as const, backend }));

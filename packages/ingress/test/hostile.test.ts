@@ -6,7 +6,7 @@ import { type AddressInfo, type Socket, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import t, { type Test } from 'tap';
-import { endpointSlices, ingressClasses, ingresses, secrets, serviceCidrs, services } from '@flotilla/api';
+import { endpointSlices, ingressClasses, ingresses, namespaces, secrets, serviceCidrs, services } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { type NetworkAccess, createManualClock, ownNetwork, silentLogger } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
@@ -48,6 +48,9 @@ async function open(t: Test, options: BenchOptions = {}): Promise<Bench> {
   const metadata = { name: 'web', namespace: 'shop', labels: { 'kubernetes.io/service-name': 'web' } };
   const kind = externalName === undefined ? { ipFamilies: [family] } : { type: 'ExternalName', externalName };
   const spec = { ...kind, ports: [{ port: 80 }] };
+  await client
+    .resource(namespaces)
+    .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' }, spec: {} });
   await client.resource(serviceCidrs).create({
     apiVersion: 'networking.k8s.io/v1',
     kind: 'ServiceCIDR',

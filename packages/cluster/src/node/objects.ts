@@ -1,5 +1,13 @@
 /** The objects through which pods and clients find the data plane of hosts. DNS servers and ingress controllers are not pods. */
-import { type Node, endpointSlices, ingressClasses, internalAddressOf, services } from '@flotilla/api';
+import {
+  type Node,
+  endpointSlices,
+  ingressClasses,
+  internalAddressOf,
+  roleBindings,
+  roles,
+  services,
+} from '@flotilla/api';
 import { controllerName } from '@flotilla/ingress';
 import { type WantedObject, grant, user } from '../trust/objects.ts';
 import { dataPlanePorts, ingressService, ingressUser } from './requirements.ts';
@@ -20,10 +28,13 @@ export const defaultIngressClass: WantedObject = {
   isEditable: true,
 };
 
+/** The controller records in ConfigMaps of this namespace which namespace used a host first. */
+const ingressRole = { namespace: 'kube-system', name: ingressUser };
+
 export const ingressObjects: readonly WantedObject[] = [
   defaultIngressClass,
   ...grant(ingressUser, user(ingressUser), [
-    { verbs: ['list', 'watch'], apiGroups: [''], resources: ['nodes', 'secrets', 'services'] },
+    { verbs: ['list', 'watch'], apiGroups: [''], resources: ['namespaces', 'nodes', 'pods', 'secrets', 'services'] },
     { verbs: ['list', 'watch'], apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'] },
     {
       verbs: ['list', 'watch'],
@@ -33,6 +44,21 @@ export const ingressObjects: readonly WantedObject[] = [
     { verbs: ['update'], apiGroups: ['networking.k8s.io'], resources: ['ingresses/status'] },
     { verbs: ['create', 'patch', 'update'], apiGroups: ['', 'events.k8s.io'], resources: ['events'] },
   ]),
+  {
+    type: roles,
+    object: {
+      metadata: ingressRole,
+      rules: [{ verbs: ['create', 'delete', 'list', 'update', 'watch'], apiGroups: [''], resources: ['configmaps'] }],
+    },
+  },
+  {
+    type: roleBindings,
+    object: {
+      metadata: ingressRole,
+      roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: ingressRole.name },
+      subjects: [user(ingressUser)],
+    },
+  },
 ];
 
 /** Each proxy uses its own machine's DNS server. The endpoints here serve while that one restarts, and on nodes that kubeadm joined. */

@@ -5,6 +5,7 @@
 import {
   Agent,
   type ClientRequest,
+  type ClientRequestArgs,
   type IncomingMessage,
   type OutgoingHttpHeaders,
   type ServerResponse,
@@ -13,15 +14,7 @@ import {
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import { type Duplex, pipeline } from 'node:stream';
-import {
-  type Clock,
-  type DialTarget,
-  type Logger,
-  type NetworkAccess,
-  codeOf,
-  joinSockets,
-  messageOf,
-} from '@flotilla/base';
+import { type Clock, type Dial, type DialTarget, type Logger, codeOf, joinSockets, messageOf } from '@flotilla/base';
 import { requestTarget } from '../routes/request-target.ts';
 import type { Destination } from '../routes/table.ts';
 import { type Client, passedOn, requestHeaders } from './headers.ts';
@@ -36,11 +29,16 @@ export interface HttpProxy {
   close(): void;
 }
 
+/** An endpoint, with the way to connect to it on behalf of its Ingress. */
+export interface ProxyTarget extends DialTarget {
+  readonly dial: Dial;
+  /** Only targets of the same pool share connections, because `dial` may refuse one target what it allows another. */
+  readonly pool: string;
+}
+
 export interface HttpProxyOptions {
   /** The endpoints that may answer, in the order in which to try them; undefined when no Ingress matches the request. */
-  find(destination: Destination): readonly DialTarget[] | undefined;
-  /** The network in which pods are reached. */
-  readonly network: Pick<NetworkAccess, 'dial'>;
+  find(destination: Destination): readonly ProxyTarget[] | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -54,12 +52,13 @@ type Attempt =
   | { readonly type: 'malformed'; readonly reason: string }
   | { readonly type: 'failed'; readonly isFinal: boolean };
 
-export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptions): HttpProxy {
+export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): HttpProxy {
   const agent = Object.assign(new Agent({ keepAlive: true }), {
-    createConnection(target: DialTarget, made: (error: Error | null, socket?: Socket) => void): void {
+    getName: ({ pool, host, port }: ProxyTarget): string => `${pool} ${host}:${port}`,
+    createConnection(target: ProxyTarget, made: (error: Error | null, socket?: Socket) => void): void {
       const over = new AbortController();
       const timer = clock.after(connectTimeoutMs, () => over.abort(), { unref: true });
-      const dialing = network.dial({ host: target.host, port: Number(target.port) }, { signal: over.signal });
+      const dialing = target.dial({ host: target.host, port: Number(target.port) }, { signal: over.signal });
       dialing
         .finally(() => timer.cancel())
         .then(
@@ -69,14 +68,16 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
     },
   });
 
-  const open = (target: DialTarget, request: Request, more: OutgoingHttpHeaders): ClientRequest => {
+  const open = (target: ProxyTarget, request: Request, more: OutgoingHttpHeaders): ClientRequest => {
     const { method, url = '/' } = request;
     const { path, query } = requestTarget(url);
     const headers = { ...requestHeaders(request.headers, clientOf(request)), ...more };
-    return httpRequest({ agent, host: target.host, port: target.port, method, path: path + query, headers });
+    // The agent gets these options, and with them the target's `dial` and `pool`.
+    const options: ClientRequestArgs = { ...target, agent, method, path: path + query, headers };
+    return httpRequest(options);
   };
 
-  const attempt = (target: DialTarget, request: Request, response: Response): Promise<Attempt> =>
+  const attempt = (target: ProxyTarget, request: Request, response: Response): Promise<Attempt> =>
     new Promise((resolve) => {
       const upstream = open(target, request, framingOf(request));
       let isGiven = false;
@@ -114,7 +115,7 @@ export function createHttpProxy({ find, network, clock, logger }: HttpProxyOptio
     reject(response, 502, 'the Service did not respond');
   };
 
-  const passUpgrade = ([target, ...others]: readonly DialTarget[], upgrade: Upgrade): void => {
+  const passUpgrade = ([target, ...others]: readonly ProxyTarget[], upgrade: Upgrade): void => {
     const { request, socket, head } = upgrade;
     if (!target) return endWith(socket, '502 Bad Gateway');
     const upstream = open(target, request, { connection: 'Upgrade', upgrade: request.headers.upgrade });
@@ -176,7 +177,7 @@ interface Upgrade {
 }
 
 /** A kept connection may be closed at each endpoint. So each endpoint is tried twice. */
-function twice(targets: readonly DialTarget[]): readonly DialTarget[] {
+function twice(targets: readonly ProxyTarget[]): readonly ProxyTarget[] {
   return [...targets, ...targets];
 }
 

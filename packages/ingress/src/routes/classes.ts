@@ -9,7 +9,7 @@ const classAnnotation = 'kubernetes.io/ingress.class';
 /** On an IngressClass of ours: other class names, comma-separated, that it stands in for while they have no IngressClass. */
 const aliasAnnotation = 'flotilla.dev/also-serves';
 
-const isOurs = ({ spec }: IngressClass): boolean => spec.controller === controllerName;
+export const isOwnClass = ({ spec }: IngressClass): boolean => spec.controller === controllerName;
 
 function classNameOf({ metadata, spec }: Ingress): string | undefined {
   return spec.ingressClassName ?? metadata.annotations?.[classAnnotation];
@@ -24,10 +24,10 @@ export function classOf(ingress: Ingress, classes: readonly IngressClass[]): Ing
   const name = classNameOf(ingress);
   if (name === undefined) {
     const defaults = classes.filter(({ metadata }) => metadata.annotations?.[defaultAnnotation] === 'true');
-    return defaults.find(isOurs) ?? defaults[0];
+    return defaults.find(isOwnClass) ?? defaults[0];
   }
   const named = classes.find(({ metadata }) => metadata.name === name);
-  return named ?? classes.find((one) => isOurs(one) && aliasesOf(one).includes(name));
+  return named ?? classes.find((one) => isOwnClass(one) && aliasesOf(one).includes(name));
 }
 
 export function ownIngresses(ingresses: readonly Ingress[], classes: readonly IngressClass[]): readonly Ingress[] {
@@ -36,7 +36,7 @@ export function ownIngresses(ingresses: readonly Ingress[], classes: readonly In
 
 /** Tells the user what to do about an Ingress that is not ours and has no address. */
 export function unservedMessage(ingress: Ingress, classes: readonly IngressClass[]): string {
-  const [name, found, own] = [classNameOf(ingress), classOf(ingress, classes), classes.find(isOurs)];
+  const [name, found, own] = [classNameOf(ingress), classOf(ingress, classes), classes.find(isOwnClass)];
   if (found)
     return `Controller ${found.spec.controller} of IngressClass "${found.metadata.name}" has not published an address: check that it runs`;
   if (name === undefined) return 'There is no default IngressClass: set spec.ingressClassName';

@@ -1,5 +1,5 @@
 /** Finds the endpoints that can serve a backend now. Requests go straight to the pods, in turn. */
-import { type EndpointSlice, type Service, portEndpoints } from '@flotilla/api';
+import { type EndpointSlice, type Service, type ServicePort, portEndpoints } from '@flotilla/api';
 import type { DialTarget } from '@flotilla/base';
 import type { Backend } from './table.ts';
 
@@ -10,23 +10,34 @@ export interface ServiceLookup {
   suspects?(): ReadonlySet<string> | undefined;
 }
 
-/** All endpoints in the order to try them; empty when the service does not exist or no endpoint is ready. */
-export function destinationsOf(
-  { namespace, backend }: Backend,
-  lookup: ServiceLookup,
-  turn: number,
-): readonly DialTarget[] {
+export interface Destinations {
+  /** In the order to try them; empty when the Service does not exist or no endpoint is ready. */
+  readonly targets: readonly DialTarget[];
+  /** False for the host of an ExternalName. */
+  readonly areEndpoints: boolean;
+}
+
+export function destinationsOf({ namespace, backend }: Backend, lookup: ServiceLookup, turn: number): Destinations {
   const { name = '', port: wanted = {} } = backend.service ?? {};
   const service = lookup.service(namespace, name);
   const port = service?.spec.ports?.find((one) =>
     wanted.name ? one.name === wanted.name : one.port === wanted.number,
   );
-  if (service?.spec.type === 'ExternalName') {
-    const { externalName: host = '' } = service.spec;
-    return [{ host, port: port?.port ?? wanted.number ?? 80 }];
-  }
-  if (!port) return [];
-  const family = service?.spec.ipFamilies?.includes('IPv4') === false ? 'IPv6' : 'IPv4';
+  if (service?.spec.type !== 'ExternalName')
+    return { targets: service && port ? endpointsOf(service, port, lookup, turn) : [], areEndpoints: true };
+  const { externalName: host = '' } = service.spec;
+  const number = port?.port ?? wanted.number ?? 80;
+  // The machine's resolver does not know the names of the cluster.
+  const [, aliased = '', inNamespace] = /^([^.]+)\.([^.]+)\.svc(?:\.cluster\.local\.?)?$/u.exec(host) ?? [];
+  if (inNamespace !== namespace) return { targets: [{ host, port: number }], areEndpoints: false };
+  const own = lookup.service(namespace, aliased);
+  const ownPort = own?.spec.ports?.find((one) => one.port === number);
+  return { targets: own && ownPort ? endpointsOf(own, ownPort, lookup, turn) : [], areEndpoints: true };
+}
+
+function endpointsOf(service: Service, port: ServicePort, lookup: ServiceLookup, turn: number): readonly DialTarget[] {
+  const { namespace = '', name } = service.metadata;
+  const family = service.spec.ipFamilies?.includes('IPv4') === false ? 'IPv6' : 'IPv4';
   const all = portEndpoints({ slices: lookup.slicesOf(namespace, name), port, family });
   const ready = all.filter(({ isReady }) => isReady);
   const usable = ready.length > 0 ? ready : all.filter(({ isServing }) => isServing);

@@ -2,7 +2,7 @@
 import { type SecureContext, createSecureContext } from 'node:tls';
 import type { Ingress, Secret } from '@flotilla/api';
 import { type Logger, messageOf } from '@flotilla/base';
-import { byAge } from '../routes/table.ts';
+import { byAge, wildcardFor } from '../hosts/claims.ts';
 
 export interface CertificateInput {
   readonly ingresses: readonly Ingress[];
@@ -10,17 +10,21 @@ export interface CertificateInput {
   readonly logger: Logger;
 }
 
-/** Host → certificate; `*` stands for any. */
-export type Certificates = ReadonlyMap<string, SecureContext>;
+/** Host → namespace → certificate. The host `*` stands for any. */
+export type Certificates = ReadonlyMap<string, ReadonlyMap<string, SecureContext>>;
 
 /** If two Ingresses have a certificate for the same host, that of the older one is shown. */
 export function certificatesOf({ ingresses, secret, logger }: CertificateInput): Certificates {
-  const found = new Map<string, SecureContext>();
+  const found = new Map<string, Map<string, SecureContext>>();
   for (const { metadata, spec } of [...ingresses].sort(byAge)) {
+    const { namespace = '' } = metadata;
     for (const { hosts = [], secretName = '' } of spec.tls ?? []) {
-      const context = cachedContext(secret(metadata.namespace ?? '', secretName), logger);
-      const names = (hosts.length === 0 ? ['*'] : hosts).filter((host) => !found.has(host));
-      if (context) names.forEach((host) => found.set(host, context));
+      const context = cachedContext(secret(namespace, secretName), logger);
+      if (!context) continue;
+      for (const host of hosts.length === 0 ? ['*'] : hosts) {
+        const offers = found.get(host) ?? new Map<string, SecureContext>();
+        found.set(host, offers.has(namespace) ? offers : offers.set(namespace, context));
+      }
     }
   }
   return found;
@@ -45,8 +49,23 @@ function contextOf(secret: Secret, logger: Logger): SecureContext | undefined {
   }
 }
 
-/** Returns undefined when no Ingress has a certificate for the name. */
-export function certificateFor(certificates: Certificates, serverName: string): SecureContext | undefined {
+export interface CertificateRights {
+  /** The namespaces that get the requests for the name; undefined if none does. */
+  readonly namespaces: ReadonlySet<string> | undefined;
+  suppliesDefaults(namespace: string): boolean;
+}
+
+/**
+ * Returns the most exact certificate of a namespace that gets the name's requests, or else of one that supplies defaults.
+ * Returns undefined if there is none.
+ */
+export function certificateFor(
+  certificates: Certificates,
+  serverName: string,
+  { namespaces, suppliesDefaults }: CertificateRights,
+): SecureContext | undefined {
   const name = serverName.toLowerCase();
-  return certificates.get(name) ?? certificates.get(name.replace(/^[^.]+/u, '*')) ?? certificates.get('*');
+  const offers = [name, wildcardFor(name), '*'].flatMap((host) => [...(certificates.get(host) ?? [])]);
+  const own = offers.find(([namespace]) => namespaces?.has(namespace) ?? true);
+  return (own ?? offers.find(([namespace]) => suppliesDefaults(namespace)))?.[1];
 }

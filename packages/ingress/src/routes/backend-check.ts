@@ -1,0 +1,95 @@
+/** Applies the rule of `targetRefusal` to the backends of Ingresses, with the facts from the controller's caches. */
+import {
+  type Namespace,
+  type Node,
+  type Pod,
+  type Service,
+  addressHolder,
+  enforcedLevel,
+  heldAddresses,
+  namespaces,
+  nodes,
+  pods,
+  serviceAddresses,
+  serviceCidrs,
+} from '@flotilla/api';
+import { type ApiClient, type Informer, createInformer, nameKey } from '@flotilla/api-client';
+import {
+  type Clock,
+  type Logger,
+  type NetworkAccess,
+  type TargetCheck,
+  type TargetTrust,
+  isLoopbackAddress,
+  isOwnAddress,
+  targetRefusal,
+} from '@flotilla/base';
+
+interface BackendCheckOptions {
+  readonly client: ApiClient;
+  readonly services: Informer<Service>;
+  /** The network in which backends are dialed. */
+  readonly network: NetworkAccess;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const byAddress = 'address';
+
+/** The caller starts the informers, and waits for them before it checks an address. */
+export function createBackendChecks({ client, services, network, ...common }: BackendCheckOptions) {
+  services.addIndexers({ [byAddress]: serviceAddresses });
+  const informers = {
+    namespaces: createInformer(client, namespaces, { ...common, transform: trimNamespace }),
+    nodes: createInformer(client, nodes, { ...common, transform: trimNode }),
+    pods: createInformer(client, pods, { ...common, transform: trimPod, indexers: { [byAddress]: heldAddresses } }),
+    ranges: createInformer(client, serviceCidrs, common),
+  };
+  /** The API servers keep their range of services in the object `kubernetes`. */
+  const isOnLoopback = (): boolean => {
+    const [range = ''] = informers.ranges.get(nameKey({ name: 'kubernetes' }))?.spec?.cidrs ?? [];
+    return isLoopbackAddress(range.split('/')[0] ?? '');
+  };
+
+  return {
+    informers,
+    trustIn(name: string, { isEndpoint }: { readonly isEndpoint: boolean }): TargetTrust {
+      const namespace = informers.namespaces.get(nameKey({ name }));
+      // A namespace that the cache lacks may well enforce a level.
+      if (!namespace || enforcedLevel(namespace) !== undefined) return 'tenant';
+      return isEndpoint ? 'administrator' : 'privileged';
+    },
+    checkFor(namespace: string, trust: TargetTrust): TargetCheck {
+      return async (address) => {
+        const known = addressHolder(address, namespace, {
+          pods: informers.pods.byIndex(byAddress, address),
+          services: services.byIndex(byAddress, address),
+          nodes: informers.nodes.list(),
+          ranges: informers.ranges.list().flatMap(({ spec }) => spec?.cidrs ?? []),
+        });
+        const isLocal = known === 'outside' && trust === 'tenant' && (await isOwnAddress(address, network));
+        return targetRefusal(address, { holder: isLocal ? 'machine' : known, trust, onLoopback: isOnLoopback() });
+      };
+    },
+  };
+}
+
+function identity({ name, namespace, uid, resourceVersion }: Pod['metadata']): Pod['metadata'] {
+  return { name, namespace, uid, resourceVersion };
+}
+
+function trimNamespace({ apiVersion, kind, metadata, spec, status }: Namespace): Namespace {
+  return { apiVersion, kind, metadata: { ...identity(metadata), labels: metadata.labels }, spec, status };
+}
+
+function trimNode({ apiVersion, kind, metadata, spec: { podCIDR, podCIDRs }, status }: Node): Node {
+  const addresses = status?.addresses;
+  return { apiVersion, kind, metadata: identity(metadata), spec: { podCIDR, podCIDRs }, status: { addresses } };
+}
+
+/** Keeps only the addresses that the pod has now. */
+function trimPod(pod: Pod): Pod {
+  const { apiVersion, kind, metadata } = pod;
+  const podIPs = heldAddresses(pod).map((ip) => ({ ip }));
+  return { apiVersion, kind, metadata: identity(metadata), spec: { containers: [] }, status: { podIPs } };
+}
