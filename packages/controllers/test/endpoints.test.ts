@@ -20,6 +20,12 @@ async function withService(t: Test, spec: Partial<Service['spec']>) {
       await client.resource(pods).updateStatus({ ...(await client.resource(pods).create(pod)), status });
       await clock.advance(100);
     },
+    async removeSelector(): Promise<void> {
+      const service = await client.resource(services).get(web);
+      await client.resource(services).update({ ...service, spec: { ...service.spec, selector: {} } });
+      await clock.advance(100);
+    },
+    advance: (ms: number) => clock.advance(ms),
     async removePod(): Promise<void> {
       await client.resource(pods).delete(web);
       await clock.advance(100);
@@ -67,4 +73,16 @@ t.test('the selector of an ExternalName Service selects nothing', async (t) => {
   const { addPod, slices, subsets } = await withService(t, { type: 'ExternalName', externalName: 'example.com' });
   await addPod();
   t.same([await slices(), await subsets()], [[], []]);
+});
+
+t.test('a Service whose selector was removed keeps an endpoint only while its pod has the address', async (t) => {
+  const { addPod, advance, removePod, removeSelector, slices, subsets } = await withService(t, {});
+  const sizes = async () => [(await slices()).map(({ endpoints }) => endpoints.length), await subsets()];
+  await addPod();
+  await removeSelector();
+  await advance(2000);
+  t.same(await sizes(), [[1], [1]]);
+  await removePod();
+  await advance(2000);
+  t.same(await sizes(), [[0], [0]]);
 });

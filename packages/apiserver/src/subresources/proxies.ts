@@ -6,14 +6,21 @@ import { Agent } from 'node:http';
 import type { Duplex } from 'node:stream';
 import {
   type EndpointSlice,
+  type Namespace,
   type Pod,
   type Service,
   type Target,
   badRequest,
   endpointSlices,
+  enforcedLevel,
+  heldAddresses,
+  isReason,
+  namespaces,
+  pods,
   serviceUnavailable,
   services,
 } from '@flotilla/api';
+import { shortIpv6 } from '@flotilla/base';
 import type { ClusterDial } from '../egress/dial.ts';
 import type { ProxiedAddress } from '../egress/proxied-address.ts';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
@@ -36,6 +43,10 @@ interface Place {
   readonly port: number;
 }
 
+interface Endpoint extends Place {
+  readonly podName: string | undefined;
+}
+
 /** Forwards an admitted request. @param path with the query. */
 type Proxy = (target: Target, path: string, exchange: Exchange) => Promise<StreamAnswer>;
 
@@ -53,7 +64,7 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
     async (target, path, exchange) => {
       const { scheme, name, port } = partsOf(target.name);
       const found = await placeOf({ ...target, name }, port, exchange);
-      const place = { ...found, host: await proxiedAddress(found.host) };
+      const place = { host: await proxiedAddress(found.host), port: found.port };
       const socket = scheme === 'https' ? { socket: await dial(place), rejectUnauthorized: false } : { agent };
       const headers = { host: `${place.host}:${place.port}` };
       return forward(exchange, { scheme, ...place, ...socket, path, headers });
@@ -61,7 +72,8 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
 
   const pod = proxy(async (target, port, exchange) => {
     const { spec, status } = (await registry.get(target, '', '', exchange)) as Pod;
-    const host = status?.podIP ?? '';
+    // A finished pod still shows an address, which another pod may have by now.
+    const [host = ''] = heldAddresses({ status });
     if (host === '') throw badRequest(`address not allowed: pod ${target.name} has no address`);
     const ports = spec.containers.flatMap((container) => container.ports ?? []);
     const named = ports.find(({ name }) => name === port)?.containerPort;
@@ -85,8 +97,23 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
     );
     const place = places[Math.floor(Math.random() * places.length)];
     if (!place) throw absence;
-    return place;
+    if (await mayProxyTo(place, target.namespace, exchange)) return place;
+    throw badRequest(`address not allowed: the endpoint ${place.host} is not a running pod of this namespace`);
   });
+
+  /** An endpoint can outlast its pod, or be written by hand. For a tenant it must lead to a pod of the same namespace. */
+  const mayProxyTo = async ({ host, podName }: Endpoint, namespace: string, exchange: Exchange): Promise<boolean> => {
+    const owner = await registry.get({ kind: namespaces, namespace: '', name: namespace }, '', '0', exchange);
+    if (enforcedLevel(owner as Namespace) === undefined) return true;
+    if (podName === undefined) return false;
+    try {
+      const backend = await registry.get({ kind: pods, namespace, name: podName }, '', '', exchange);
+      return heldAddresses(backend as Pod).includes(shortIpv6(host));
+    } catch (error) {
+      if (isReason(error, 'NotFound')) return false;
+      throw error;
+    }
+  };
 
   const node: Proxy = async (target, path, exchange) => {
     const { name, port } = partsOf(target.name);
@@ -154,10 +181,10 @@ function pathBelowProxy({ pathname }: URL): string {
   return rest || '/';
 }
 
-function readyPlaces({ endpoints, ports }: EndpointSlice, portName: string): readonly Place[] {
+function readyPlaces({ endpoints, ports }: EndpointSlice, portName: string): readonly Endpoint[] {
   const port = ports.find(({ name = '' }) => name === portName)?.port;
   if (port === undefined) return [];
   return endpoints
     .filter(({ conditions }) => conditions?.ready !== false)
-    .flatMap(({ addresses }) => addresses.map((host) => ({ host, port })));
+    .flatMap(({ addresses, targetRef }) => addresses.map((host) => ({ host, port, podName: targetRef?.name })));
 }

@@ -6,7 +6,7 @@ import {
   type Pod,
   type Service,
   type ServicePort,
-  isFinished,
+  heldAddresses,
   isTerminating,
   namedPort,
 } from '@flotilla/api';
@@ -38,7 +38,7 @@ export function endpointGroups(inputs: EndpointInputs, family: AddressFamily): R
   const named = (inputs.service.spec.ports ?? []).filter(({ targetPort }) => typeof targetPort === 'string');
   for (const pod of inputs.pods) {
     const address = addressOf(pod, family);
-    if (address === undefined || isFinished(pod)) continue;
+    if (address === undefined || heldAddresses(pod).length === 0) continue;
     const key = named.map((port) => targetPortOf(port, pod)).join();
     const group = groups.get(key) ?? { ports: portsOf(inputs.service, pod), endpoints: [] };
     groups.set(key, group);

@@ -27,6 +27,7 @@ import {
   serviceNameLabel,
   sliceNamer,
 } from './metadata.ts';
+import { isOutdated, leftoverCheckMs, refersToPod } from './leftovers.ts';
 import { type PlacedSlice, maxEndpointsPerSlice, placeAll } from './placement.ts';
 import { withTriggerTime } from './trigger-time.ts';
 
@@ -82,7 +83,16 @@ export const endpointSliceController: ControllerDefinition = {
         for (const slice of slices) await remove(slice, signal);
         return undefined;
       }
-      if (!selectsPods(service)) return undefined;
+      if (!selectsPods(service)) {
+        for (const slice of slices) {
+          const endpoints = slice.endpoints.filter((one) => !isOutdated(caches, one, one.addresses[0]));
+          if (endpoints.length < slice.endpoints.length)
+            written.wrote(key, await write({ ...slice, endpoints }, signal));
+        }
+        return slices.some(({ endpoints }) => endpoints.some(refersToPod))
+          ? { requeueAfterMs: leftoverCheckMs }
+          : undefined;
+      }
       const wanted = wantedSlices(caches, service, slices);
       const used = new Set(wanted.map(({ metadata }) => metadata.uid));
       for (const slice of wanted) {

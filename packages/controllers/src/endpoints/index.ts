@@ -17,6 +17,7 @@ import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flo
 import type { Caches } from '../caches/caches.ts';
 import { type EndpointGroup, endpointGroups, selectsPods } from '../endpoint-slice/endpoints.ts';
 import { enqueueServicesOfPods } from '../endpoint-slice/index.ts';
+import { isOutdated, leftoverCheckMs, refersToPod } from '../endpoint-slice/leftovers.ts';
 import { headlessLabel } from '../endpoint-slice/metadata.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
@@ -63,7 +64,14 @@ export const endpointsController: ControllerDefinition = {
         abandoned.delete(key);
         return undefined;
       }
-      if (!selectsPods(service)) return undefined;
+      if (!selectsPods(service)) {
+        const listed = addressesIn(known?.subsets);
+        if (!known || !isOurs || !listed.some(refersToPod)) return undefined;
+        const subsets = withoutOutdated(caches, known.subsets);
+        if (addressesIn(subsets).length < listed.length)
+          written.wrote(key, await resource.update({ ...known, subsets }, { signal, metadataOnly: true }));
+        return { requeueAfterMs: leftoverCheckMs };
+      }
       const wanted = endpointsOf(caches, service, known);
       if (known && sameWhenStored(endpoints, wanted, known)) return undefined;
       try {
@@ -76,6 +84,18 @@ export const endpointsController: ControllerDefinition = {
     };
   },
 };
+
+function addressesIn(subsets: readonly EndpointSubset[] = []): readonly EndpointAddress[] {
+  return subsets.flatMap(({ addresses = [], notReadyAddresses = [] }) => [...addresses, ...notReadyAddresses]);
+}
+
+function withoutOutdated(caches: Caches, subsets: readonly EndpointSubset[] = []): readonly EndpointSubset[] {
+  const current = (addresses: readonly EndpointAddress[] = []) =>
+    addresses.filter((one) => !isOutdated(caches, one, one.ip));
+  return subsets
+    .map((one) => ({ ...one, addresses: current(one.addresses), notReadyAddresses: current(one.notReadyAddresses) }))
+    .filter((subset) => addressesIn([subset]).length > 0);
+}
 
 function undefinedIfGone(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
