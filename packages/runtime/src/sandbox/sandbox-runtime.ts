@@ -2,9 +2,9 @@
  * The sandbox runtime: rootless pods with their own network, mounts, pids and hostname, on Linux, without a container
  * engine. Containers run an image or the host's programs. Pods die with the cluster namespaces, which the caller owns.
  */
-import { existsSync, realpathSync, statSync } from 'node:fs';
+import { realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Clock, type Logger, ipAddressIn, ipv4Number, ipv4Text } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, ipAddressIn, ipv4Number, ipv4Text } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import type { NodeRuntime, RuntimeService, StreamingService } from '@flotilla/cri';
 import {
@@ -116,7 +116,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     keepsLayers: true,
     missesMount: (path) => !isSameInside(namespaces, realpathSync(path)),
     stats: processStats(containers, { clock, podsHaveNetworks: true }),
-    streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers) }),
+    streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers, nodeAddress) }),
     fileOwners: users.hasOtherUsers ? fileOwners(users) : undefined,
     podsHaveOwnPorts: true,
     ignores: [...ignoredFieldsOf.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
@@ -164,18 +164,23 @@ function ipv6Of({ podCidr }: NodeIpv6, router: number): Ipv6Links {
 }
 
 /** Connects to a pod from inside its network namespace, where a program may listen on loopback only. */
-function podDialer(namespaces: ClusterNamespaces, containers: RuntimeService): StreamingService['dialPod'] {
+function podDialer(
+  namespaces: ClusterNamespaces,
+  containers: RuntimeService,
+  nodeAddress: string,
+): StreamingService['dialPod'] {
   return async ({ pod_sandbox_id: id, port }, options) => {
     const { status } = await containers.podSandboxStatus({ pod_sandbox_id: id });
+    // A port-forward session can outlast its pod, whose address another pod may have by now.
+    if (status.state !== 'SANDBOX_READY') throw new OperatingError('SANDBOX_NOT_FOUND', 'the pod is no longer running');
     const { ip } = status.network;
     // A program that listens on the pod IP is reachable without a helper in the pod's network namespace. If that fails,
     // the second attempt reports its own error.
     const [direct] = await Promise.allSettled([namespaces.access.dial({ host: ip, port }, options)]);
     if (direct.status === 'fulfilled') return direct.value;
-    const own = podNetwork(namespaces, id);
-    const inside = createSocketFactory(
-      enterNamespaces({ ...namespaces, network: existsSync(own) ? own : namespaces.network }),
-    );
+    // Only a `hostNetwork` pod may reach the node's loopback, even if the network of another pod has just been removed.
+    const network = ip === nodeAddress ? namespaces.network : podNetwork(namespaces, id);
+    const inside = createSocketFactory(enterNamespaces({ ...namespaces, network }));
     try {
       return await inside.dial({ host: 'localhost', port }, options);
     } finally {
