@@ -2,6 +2,7 @@
  * CRI v1's ImageService, with the standard's names. As in `cri.ts`, 64-bit counts that fit a `number` are numbers, and
  * nanoseconds are `bigint`.
  */
+import type { TargetCheck } from '@flotilla/base';
 import type { CallOptions, PodSandboxConfig } from './cri.ts';
 
 /** The name that stands for no image: the container runs the host's programs. This is our addition to CRI. */
@@ -70,6 +71,8 @@ export interface PullImageRequest {
   readonly auth?: AuthConfig;
   readonly sandbox_config?: PodSandboxConfig;
   readonly shared?: SharedSource;
+  /** Beyond CRI: each address that the pull dials must pass this check, except those of the registries that an administrator allows. */
+  readonly check?: TargetCheck | undefined;
 }
 
 export interface FilesystemUsage {

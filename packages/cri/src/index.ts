@@ -6,6 +6,7 @@ export {
   type Image,
   type ImageServers,
   type ImageService,
+  type PullImageRequest,
   type SharedSource,
 } from './cri-images.ts';
 export type { ContainerStats, StatsService } from './cri-stats.ts';

@@ -264,6 +264,7 @@ function managePods(
     node: admitting.node,
     metrics: options.ownMetrics,
     dns,
+    podCidrs: options.podRoutes?.clusterRanges ?? [],
     localMounts,
     staticPodPath,
     imageFallback,

@@ -27,6 +27,7 @@ import { imageAnnotations } from './pod/docker-annotations.ts';
 import { createProber } from './probe/prober.ts';
 import { createMirrorPods } from './static-pods/mirror-pods.ts';
 import { followStaticPods } from './static-pods/static-pods.ts';
+import { createTargetChecks } from './pod/chosen-targets.ts';
 import type { KubeletMetrics } from './stats/own-metrics.ts';
 import { createStatusManager } from './status/status-manager.ts';
 import { createConfigWatches } from './volume/config-watches.ts';
@@ -47,6 +48,8 @@ export interface PodManagerOptions {
   readonly node: NodeDescription;
   readonly metrics: KubeletMetrics;
   readonly dns: NodeDns | undefined;
+  /** The CIDRs of all pods, where the kubelet knows them. */
+  readonly podCidrs: readonly string[];
   readonly podsDirectory: string;
   readonly logsDirectory: string;
   readonly localMounts: LocalMounts;
@@ -102,7 +105,8 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     keptLayers: nodeRuntime.keepsLayers === true ? keptLayers : undefined,
   });
   const cleanup = createPodCleanup({ runtime, directories, csi, keptLayers, logsDirectory });
-  const runHook = hookRunner({ runtime, dial, clock });
+  const targets = createTargetChecks({ ...options, services, pods: (): readonly Pod[] => dispatcher.list() });
+  const runHook = hookRunner({ runtime, dial, targets, clock });
   const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
   // The Services are synced by now: the container's environment has waited for them.
@@ -112,7 +116,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     createContainerStops({ runtime, runHook, recordEvent, clock, logger }, signal);
 
   const createParts = ({ stopped, unwanted, probeListener, wake, reportStatus }: WorkerHandle): PodParts => {
-    const prober = createProber({ runtime, dial, clock, ...probeListener });
+    const prober = createProber({ runtime, dial, targets, clock, ...probeListener });
     const stops = createStops(stopped);
     const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
     const mountsImages = nodeRuntime.mountsImages === true;
@@ -133,7 +137,14 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       wake,
     );
     const resizer = createResizer({ runtime, stats, rejectionOf: admission.admitResize });
-    const puller = createImagePuller({ images, sharedImages: options.sharedImages, client, recordEvent, clock });
+    const puller = createImagePuller({
+      images,
+      sharedImages: options.sharedImages,
+      client,
+      targets,
+      recordEvent,
+      clock,
+    });
     const startContainer = containerStarter({
       runtime,
       configs,

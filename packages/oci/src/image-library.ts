@@ -2,14 +2,14 @@
 import { accessSync, constants, mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { type Clock, OperatingError } from '@flotilla/base';
+import { type Clock, type TargetCheck, OperatingError } from '@flotilla/base';
 import type { AuthConfig, Image, SharedSource } from '@flotilla/cri';
 import { isRootOfMachine, nodeArchitecture, nodeOperatingSystem } from '@flotilla/linux';
 import { type ArchiveSource, loadImages } from './image-archive.ts';
 import { formatImageName, parseImageName, parseTag } from './format/image-name.ts';
 import { writeArchive } from './archive-writer.ts';
 import { pushImage, type PushRequest } from './registry/push.ts';
-import { pullImage } from './registry/pull.ts';
+import { pullImage, resolveImageId } from './registry/pull.ts';
 import {
   isLocalTag,
   openImageStore,
@@ -44,6 +44,8 @@ export interface ImageLibrary {
    * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
    */
   pull(image: string, options: PullingOptions): Promise<string>;
+  /** Returns the id that `pull` would return, and downloads only manifests. Throws like `pull`. */
+  resolve(image: string, options: Pick<PullingOptions, 'auth' | 'check' | 'signal'>): Promise<string>;
   /**
    * Imports an image archive, and returns the images' names.
    * @param name for an archive that names no image
@@ -77,6 +79,8 @@ export interface ImageLibrary {
 export interface PullingOptions {
   readonly auth?: AuthConfig | undefined;
   readonly shared?: SharedSource | undefined;
+  /** Each address that is dialed must pass it, except those of allowed registries. Use one function for many pulls: each has its own connections. */
+  readonly check?: TargetCheck | undefined;
   readonly signal: AbortSignal;
   readonly use?: (image: StoredImage) => Promise<unknown>;
 }
@@ -173,11 +177,13 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       );
     },
     find: (image) => describe(recordsOf(image), store.heldImages()),
-    async pull(image, { auth, shared, signal, use }) {
-      const request = { name: parseImageName(image), digest: shared?.digest, auth, signal };
+    async pull(image, { auth, shared, check, signal, use }) {
+      const request = { name: parseImageName(image), digest: shared?.digest, auth, check, signal };
       const pullFrom = (from: RegistryClient) => pullImage({ store, registry: from, platform, clock }, request, use);
       return (await (shared ? fromAnyServer(shared.servers, { clock, signal }, pullFrom) : pullFrom(registry))).id;
     },
+    resolve: async (image, { auth, check, signal }) =>
+      resolveImageId({ store, registry, platform, clock }, { name: parseImageName(image), auth, check, signal }),
     async load(source, name) {
       const records = await loadImages(source, { store, platform, name, clock });
       return records.map((record) => record.name);

@@ -88,8 +88,8 @@ function createService(library: ImageLibrary, { unpack, clock }: ServiceParts): 
       const found = library.find(image.image);
       return found ? { image: found.image } : {};
     },
-    async pullImage({ image, auth, shared }, { signal = new AbortController().signal } = {}) {
-      return { image_ref: await library.pull(image.image, { auth, shared, signal, use: unpack }) };
+    async pullImage({ image, auth, shared, check }, { signal = new AbortController().signal } = {}) {
+      return { image_ref: await library.pull(image.image, { auth, shared, check, signal, use: unpack }) };
     },
     removeImage: ({ image }) => library.remove(image.image),
     async imageFsInfo() {

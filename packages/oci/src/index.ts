@@ -5,7 +5,12 @@ export { formatImageName, parseImageName } from './format/image-name.ts';
 export { createImages, type Images, type PreparedImage } from './images.ts';
 export { whiteoutsName } from './layers/unpacking.ts';
 export { type Credentials, credentialsFor, ownCredentials, parseDockerConfig } from './registry/credentials.ts';
-export { loopbackRemedy, readRegistrySettings, type RegistrySettings } from './registry/settings.ts';
+export {
+  allowRegistryRemedy,
+  loopbackRemedy,
+  readRegistrySettings,
+  type RegistrySettings,
+} from './registry/settings.ts';
 export { hostOf, portOf, proxyFor } from './registry/http-proxy.ts';
 export { dialForPull } from './registry/transport.ts';
 export type { ArchiveSource } from './image-archive.ts';

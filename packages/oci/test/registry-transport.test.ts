@@ -6,7 +6,7 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { type Clock, systemClock } from '@flotilla/base';
+import { type Clock, type TargetCheck, systemClock } from '@flotilla/base';
 import { openImageLibrary, readRegistrySettings } from '@flotilla/oci';
 import { testCertificates } from './support/certificates.ts';
 import { tarOf, temporaryDirectory } from './support/image-bench.ts';
@@ -26,16 +26,17 @@ interface Attempt {
   readonly settings?: object;
   readonly allowsLocalhost?: boolean;
   readonly clock?: Clock;
+  readonly check?: TargetCheck;
 }
 
 /** Resolves to the image's id, or to the error's message. */
 async function pull(t: Test, host: string, attempt: Attempt = {}): Promise<string> {
-  const { env = {}, settings = {}, allowsLocalhost = true, clock = systemClock } = attempt;
+  const { env = {}, settings = {}, allowsLocalhost = true, clock = systemClock, check } = attempt;
   const directory = temporaryDirectory(t);
   writeFileSync(join(directory, 'registries.yaml'), JSON.stringify(settings));
   const registries = readRegistrySettings(join(directory, 'registries.yaml'), { allowsLocalhost });
   const library = openImageLibrary({ directory, registries, env, clock });
-  const message = await library.pull(`${host}/app:1`, { signal: new AbortController().signal }).catch(String);
+  const message = await library.pull(`${host}/app:1`, { check, signal: new AbortController().signal }).catch(String);
   await library.close();
   return message;
 }
@@ -131,6 +132,35 @@ t.test('a foreign layer is fetched from its URLs, which are held to the same rul
   t.equal(requests, 0);
   t.match(await pull(t, await serve(['/gone', '/layer'])), /^sha256:/);
   t.match(await pull(t, await serve(['/forged'])), /a blob of the image is corrupt/);
+});
+
+t.test("a tenant's check holds for the name, redirects, token realms and foreign layers of a pull", async (t) => {
+  let connections = 0;
+  const victim = await listen(
+    t,
+    createServer(notFound).on('connection', () => (connections += 1)),
+    '127.0.0.3',
+  );
+  const check: TargetCheck = (address) =>
+    Promise.resolve(address === '127.0.0.3' ? 'it is an address of a pod' : undefined);
+  const refusal = /is an address of a pod; an administrator can allow/;
+  t.match(await pull(t, victim, { check }), refusal);
+  const proxy = `http://${await listen(t, createServer(notFound))}`;
+  const throughProxy = { check: () => Promise.resolve('it is an address of a pod'), env: { HTTPS_PROXY: proxy } };
+  t.match(await pull(t, '10.244.0.3', throughProxy), refusal, 'through an HTTP proxy');
+  const answers = [
+    [307, { location: `http://${victim}/` }],
+    [401, { 'www-authenticate': `Bearer realm="http://${victim}/token"` }],
+  ] as const;
+  for (const [status, headers] of answers) {
+    const server = createServer((_request, response) => response.writeHead(status, headers).end());
+    t.match(await pull(t, await listen(t, server, '127.0.0.2'), { check }), refusal, `after ${status}`);
+  }
+  const tar = await tarOf([{ name: 'greeting', text: 'hello' }]);
+  t.match(await pull(t, await serveImage(t, [{ tar, urls: [`http://${victim}/`] }], '127.0.0.2'), { check }), refusal);
+  t.equal(connections, 0);
+  t.match(await pull(t, await serveImage(t, [{ tar }], '127.0.0.2'), { check }), /^sha256:/);
+  t.match(await pull(t, victim, { check, settings: plainHttp(victim) }), /not found/, 'an allowed registry is asked');
 });
 
 t.test('a schema 1 manifest is refused with a remedy', async (t) => {

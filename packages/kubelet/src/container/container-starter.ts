@@ -113,12 +113,12 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
   ): Promise<void> => {
     const hook = container.lifecycle?.postStart;
     if (!hook) return;
-    const target = { container, containerId, podAddress: sandbox.address };
+    const target = { pod, container, containerId, podAddress: sandbox.address };
     const result = await runHook(hook, { ...target, timeoutMs: postStartTimeoutMs, signal });
     if (result.success || signal.aborted) return;
     const message = `PostStartHook failed: ${result.message}`;
     recordEvent(pod, { type: 'Warning', reason: 'FailedPostStartHook', message });
-    await stops.stop({ ...target, pod, graceSeconds: graceSecondsOf(pod), message: 'FailedPostStartHook' });
+    await stops.stop({ ...target, graceSeconds: graceSecondsOf(pod), message: 'FailedPostStartHook' });
   };
 
   return async (request) => {

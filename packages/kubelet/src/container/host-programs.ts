@@ -5,7 +5,7 @@
  * Such a container reads the host's /usr and /opt with the kubelet's rights, much as through a hostPath volume. Pod
  * Security admission cannot know that, so the kubelet refuses it in a namespace that enforces `baseline` or `restricted`.
  */
-import { type Pod, namespaces } from '@flotilla/api';
+import { type Pod, enforcedLevel, namespaces } from '@flotilla/api';
 import { type ApiClient, isNotFound } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import { type NodeRuntime, hostImage } from '@flotilla/cri';
@@ -19,8 +19,6 @@ export interface HostProgramOptions {
   readonly client: ApiClient;
   readonly recordEvent: RecordPodEvent;
 }
-
-const enforceLabel = 'pod-security.kubernetes.io/enforce';
 
 /** Adds host programs to the puller of one pod. */
 export function withHostPrograms(puller: ImagePuller, options: HostProgramOptions): ImagePuller {
@@ -61,9 +59,8 @@ async function refusalOf(client: ApiClient, pod: Pod, signal: AbortSignal): Prom
   if (isStatic(pod)) return undefined;
   const name = pod.metadata.namespace ?? 'default';
   try {
-    const { metadata } = await client.resource(namespaces).get({ name }, { signal });
-    const level = metadata.labels?.[enforceLabel] ?? 'privileged';
-    if (level === 'privileged') return undefined;
+    const level = enforcedLevel(await client.resource(namespaces).get({ name }, { signal }));
+    if (level === undefined) return undefined;
     return `namespace "${name}" enforces the Pod Security level "${level}"; use a real image`;
   } catch (error) {
     if (signal.aborted) throw error;

@@ -13,6 +13,7 @@ import {
 } from '@flotilla/oci';
 import type { SharedImages } from './shared-images.ts';
 import type { Waiting } from '../status/container-statuses.ts';
+import type { TargetChecks } from '../pod/chosen-targets.ts';
 import { readConfigObject } from '../pod/config-objects.ts';
 import { needsDockerSettings } from '../pod/docker-annotations.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
@@ -44,6 +45,7 @@ export interface ImagePullerOptions {
   readonly sharedImages: SharedImages | undefined;
   /** Reads the pod's `imagePullSecrets`. */
   readonly client: ApiClient;
+  readonly targets: TargetChecks;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
 }
@@ -98,11 +100,12 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     const secrets = await readPullSecrets(options, request.pod, signal);
     const found = credentialsFor(parseImageName(image.image), [...secrets, ownCredentials()]);
     const credentials: readonly (AuthConfig | undefined)[] = found.length > 0 ? found : [undefined];
+    const check = await options.targets.forPulls(request.pod, signal);
     let failure: unknown;
     for (const auth of credentials) {
       try {
         const pulled = await service.pullImage(
-          { image, sandbox_config: sandboxConfig, ...(auth && { auth }) },
+          { image, sandbox_config: sandboxConfig, ...(auth && { auth }), ...(check && { check }) },
           { signal },
         );
         return pulled.image_ref;

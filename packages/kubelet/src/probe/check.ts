@@ -5,13 +5,15 @@ import {
   type GRPCAction,
   type HTTPGetAction,
   type LifecycleHandler,
+  type Pod,
   type Probe,
   type TCPSocketAction,
   kubernetesVersion,
 } from '@flotilla/api';
-import { OperatingError, messageOf, sleep, type Clock } from '@flotilla/base';
+import { type Dial, OperatingError, checkedDial, messageOf, sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import { connectService, grpc, healthService, openChannel } from '@flotilla/wire';
+import type { TargetChecks } from '../pod/chosen-targets.ts';
 import { expand } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import { httpGet } from './http-get.ts';
@@ -20,10 +22,13 @@ import { httpGet } from './http-get.ts';
 interface CheckOptions {
   readonly runtime: RuntimeService;
   readonly dial: NodeRuntime['dial'];
+  /** Restricts the `host` of the actions of a request's `pod`. Default: any host is dialed. */
+  readonly targets?: TargetChecks | undefined;
   readonly clock: Clock;
 }
 
 interface CheckRequest {
+  readonly pod?: Pod | undefined;
   readonly container: Container;
   readonly containerId: string;
   readonly podAddress: string;
@@ -92,10 +97,23 @@ async function checkExec(command: readonly string[], target: CheckTarget): Promi
   return { success: false, message: output === '' ? `command exited with code ${exitCode}` : output };
 }
 
+/** Pod Security forbids a `host` only since version 1.34, and a namespace may pin an older one. So the host is checked here too. */
+function dialFor(host: string | undefined, { dial, targets, pod, podAddress, signal }: CheckTarget): Dial {
+  return async (address, options) => {
+    // Node would dial `localhost`.
+    if (address.host === '') throw new OperatingError('PROBE_ADDRESS', 'the pod has no address');
+    const isChosen = Boolean(host) && host !== podAddress;
+    const addressCheck = isChosen && pod ? await targets?.forProbes(pod, options?.signal ?? signal) : undefined;
+    return (addressCheck ? checkedDial(dial, addressCheck) : dial)(address, options);
+  };
+}
+
 async function checkTcp({ host, port }: TCPSocketAction, target: CheckTarget): Promise<CheckResult> {
   const address = { host: host || target.podAddress, port: portNumber(port, target.container) };
   const timeoutMessage = `dial tcp ${address.host}:${address.port}: i/o timeout`;
-  await withinTime(target, timeoutMessage, async (signal) => (await target.dial(address, { signal })).destroy());
+  await withinTime(target, timeoutMessage, async (signal) =>
+    (await dialFor(host, target)(address, { signal })).destroy(),
+  );
   return { success: true };
 }
 
@@ -108,7 +126,7 @@ async function checkGrpc({ port, service = '' }: GRPCAction, target: CheckTarget
   const name = `${address.host}:${port}`;
   const timeoutMessage = `timeout: health rpc did not complete within ${target.timeoutMs / 1000}s`;
   const status = await withinTime(target, timeoutMessage, async (signal) => {
-    const socket = await target.dial(address, { signal });
+    const socket = await dialFor(undefined, target)(address, { signal });
     const channel = openChannel({ target: name, connect: () => limitInput(socket), maxReceiveBytes: outputMaxBytes });
     try {
       const metadata = { 'user-agent': userAgent };
@@ -133,7 +151,8 @@ function limitInput(socket: Socket): Socket {
 }
 
 async function checkHttp(action: HTTPGetAction, target: CheckTarget): Promise<CheckResult> {
-  const { dial, isHook = false } = target;
+  const { isHook = false } = target;
+  const dial = dialFor(action.host, target);
   const address = { host: action.host || target.podAddress, port: portNumber(action.port, target.container) };
   const timeoutMessage = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)';
   const { statusCode, body } = await withinTime(target, timeoutMessage, (signal) =>

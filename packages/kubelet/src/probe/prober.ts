@@ -6,12 +6,14 @@
  * period for half a minute, so that a server that needs half a second is not unready for ten. A probe that counts
  * several successes keeps its period.
  */
-import type { Container, Probe } from '@flotilla/api';
+import type { Container, Pod, Probe } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
+import type { TargetChecks } from '../pod/chosen-targets.ts';
 import { check } from './check.ts';
 
 export interface ProbedContainer {
+  readonly pod?: Pod | undefined;
   readonly container: Container;
   readonly containerId: string;
   readonly podAddress: string;
@@ -33,6 +35,7 @@ export interface Prober {
 export interface ProberOptions extends ProbeListener {
   readonly runtime: RuntimeService;
   readonly dial: NodeRuntime['dial'];
+  readonly targets?: TargetChecks | undefined;
   readonly clock: Clock;
 }
 
@@ -83,7 +86,7 @@ const eagerMinMs = 50;
 const eagerExecMinMs = 250;
 const eagerForMs = 30_000;
 
-export function createProber({ runtime, dial, clock, changed, failed, warned }: ProberOptions): Prober {
+export function createProber({ runtime, dial, targets, clock, changed, failed, warned }: ProberOptions): Prober {
   const states = new Map<string, ProbeState>();
   const loops = new Set<Promise<void>>();
   const counts = new Map<string, ProbeCount>();
@@ -97,7 +100,7 @@ export function createProber({ runtime, dial, clock, changed, failed, warned }: 
     probe: Probe,
     at: ProbedContainer & { readonly state: ProbeState },
   ): Promise<void> => {
-    const { container, containerId, podAddress, state } = at;
+    const { pod, container, containerId, podAddress, state } = at;
     const { signal } = state.controller;
     const { periodSeconds = 10, timeoutSeconds = 1, successThreshold = 1, failureThreshold = 3 } = probe;
     await sleep(clock, (probe.initialDelaySeconds ?? 0) * 1000, signal);
@@ -109,7 +112,7 @@ export function createProber({ runtime, dial, clock, changed, failed, warned }: 
     let toldAtMs = kind === 'Readiness' ? clock.monotonicMs() : -Infinity;
     while (!signal.aborted) {
       const timeoutMs = timeoutSeconds * 1000;
-      const target = { runtime, dial, clock, container, containerId, podAddress, timeoutMs, signal };
+      const target = { runtime, dial, targets, clock, pod, container, containerId, podAddress, timeoutMs, signal };
       const result = await check(probe, target);
       if (signal.aborted) return;
       count({ container: container.name, kind, result: result.success ? 'successful' : 'failed' });

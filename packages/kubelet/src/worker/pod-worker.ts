@@ -359,7 +359,8 @@ export class PodWorker {
       const own = containerOf(this.#pod, name);
       const container = own && { ...own, ...createdFrom?.probes };
       const podAddress = view.sandboxes.find((sandbox) => sandbox.id === sandboxId)?.address ?? '';
-      if (container && this.#state.name === 'running') prober.watch({ container, containerId: id, podAddress });
+      if (container && this.#state.name === 'running')
+        prober.watch({ pod: this.#pod, container, containerId: id, podAddress });
     }
     return view;
   }

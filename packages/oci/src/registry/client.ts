@@ -3,17 +3,19 @@
  * Reads go to the mirrors before the registry itself. The answers are not trusted: the caller compares digests.
  */
 import type { Readable } from 'node:stream';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, type TargetCheck, codeOf, messageOf } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import type { ImageName } from '../format/image-name.ts';
 import { type Descriptor, documentMaxBytes, indexTypes, manifestTypes } from '../format/manifest.ts';
 import { basicAuthorization, parseChallenges, tokenOf, tokenRequest } from './access.ts';
-import { type Endpoint, type RegistrySettings, isLocalhost, loopbackRemedy } from './settings.ts';
+import { type Endpoint, type RegistrySettings, allowRegistryRemedy, isLocalhost, loopbackRemedy } from './settings.ts';
 import { type Request, type Response, type TransportOptions, createTransport } from './transport.ts';
 
 export interface RegistryRequest {
   readonly name: ImageName;
   readonly auth: AuthConfig | undefined;
+  /** Each address that is dialed must pass it, except those of allowed registries. */
+  readonly check?: TargetCheck | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -53,7 +55,7 @@ interface Exchange extends RegistryRequest {
 }
 
 /** The part of an exchange that decides where its requests may go. */
-type Route = Pick<Exchange, 'endpoint' | 'signal'>;
+type Route = Pick<Exchange, 'endpoint' | 'check' | 'signal'>;
 
 /** The method is GET unless given. */
 type Message = Pick<Request, 'headers' | 'body'> & { readonly method?: Request['method'] };
@@ -64,11 +66,13 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
   const authorizations = new Map<string, string>();
 
   /** A registry on localhost may send its clients to other local servers. Any other registry may not. */
-  const send = (request: Omit<Request, 'allowsLoopback' | 'signal'>, { endpoint, signal }: Route) => {
+  const send = (request: Omit<Request, 'allowsLoopback' | 'signal'>, { endpoint, check, signal }: Route) => {
     const { host } = new URL(endpoint.base);
     const isLocal = isLocalhost(host) && settings.allowsLoopback(host);
     const allowsLoopback = isLocal || (request.url.host === host && settings.allowsLoopback(host));
-    return transport.send({ ...request, allowsLoopback, signal });
+    // An allowed registry may keep its layers on another allowed host of the cluster.
+    const isAllowed = allowsLoopback || (settings.allowsLoopback(host) && settings.allowsLoopback(request.url.host));
+    return transport.send({ ...request, allowsLoopback, check: isAllowed ? undefined : check, signal });
   };
 
   /** A credential is sent only to the registry, not to the target of a redirect. */
@@ -281,6 +285,8 @@ function unreachable({ base }: Endpoint, cause: unknown): OperatingError {
 
 function reasonOf(error: unknown): string {
   const message = messageOf(error) || (codeOf(error) ?? 'no answer');
+  // The gateway of a local cluster passes on only the text of a refusal.
+  if (message.includes(' is an address of ')) return `${message}; ${allowRegistryRemedy}`;
   return message.endsWith('link-local address') ? `${message}; ${loopbackRemedy}` : message;
 }
 

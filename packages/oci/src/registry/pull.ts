@@ -1,11 +1,10 @@
 /** Pulls images from registries into the store. */
 import { readFileSync } from 'node:fs';
 import { OperatingError, type Clock } from '@flotilla/base';
-import type { AuthConfig } from '@flotilla/cri';
 import { identifyChild } from '@flotilla/linux';
 import { downloadBlob } from './blob-download.ts';
 import { parseImageConfig } from '../format/image-config.ts';
-import { formatImageName, type ImageName } from '../format/image-name.ts';
+import { formatImageName } from '../format/image-name.ts';
 import { NoSpaceError } from '../store/free-space.ts';
 import {
   blobsOf,
@@ -24,7 +23,7 @@ import {
   type Manifest,
   type Platform,
 } from '../format/manifest.ts';
-import type { RegistryClient } from './client.ts';
+import type { RegistryClient, RegistryRequest } from './client.ts';
 
 export interface PullOptions {
   readonly store: ImageStore;
@@ -33,12 +32,9 @@ export interface PullOptions {
   readonly clock: Clock;
 }
 
-export interface PullRequest {
-  readonly name: ImageName;
+export interface PullRequest extends RegistryRequest {
   /** The manifest that the name stands for. Default: the registry resolves the name. */
   readonly digest?: string | undefined;
-  readonly auth: AuthConfig | undefined;
-  readonly signal: AbortSignal;
 }
 
 /** The number of layers that are downloaded at the same time, as in Docker. */
@@ -91,6 +87,11 @@ export async function pullImage(
   } finally {
     for (const release of releases) release();
   }
+}
+
+/** Returns the id of an image in its registry, which is the digest of its config. */
+export async function resolveImageId(options: PullOptions, request: PullRequest): Promise<string> {
+  return (await findManifest(options, request)).manifest.config.digest;
 }
 
 interface FoundManifest {

@@ -42,7 +42,7 @@ export interface RegistrySettings {
   /** `host` may have a port. */
   tlsOf(host: string): RegistryTls;
   credentialsOf(host: string): AuthConfig | undefined;
-  /** Whether this host may be on the machine's loopback. */
+  /** Whether this host may be on the machine's loopback, or anywhere else in the cluster. */
   allowsLoopback(host: string): boolean;
 }
 
@@ -53,6 +53,7 @@ interface Mirrors {
   readonly allowsLocalhost: boolean;
 }
 
+export const allowRegistryRemedy = 'an administrator can allow a registry by naming it in the file of --registries';
 export const loopbackRemedy = 'to allow a registry on this machine, name it in the file of --registries';
 
 /**

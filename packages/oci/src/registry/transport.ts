@@ -2,7 +2,7 @@
  * HTTP requests to registries: through the machine's proxy, with its CAs, and with a few retries.
  *
  * A pod's author chooses the registry, and the registry chooses redirects and token servers. So the machine's loopback
- * is off limits unless a request is allowed there. The check is made where the name is resolved and dialed: in this
+ * is off limits unless a request is allowed there, and a tenant's pull brings a stricter check. The check is made where the name is resolved and dialed: in this
  * process, or in the gateway of a local cluster, whose nodes have no route to registries.
  */
 import { once } from 'node:events';
@@ -10,7 +10,22 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { type Socket, connect, isIP } from 'node:net';
 import type { Readable } from 'node:stream';
 import { type SecureContext, connect as connectTls, createSecureContext } from 'node:tls';
-import { type Clock, type DialTarget, codeOf, dialRemote, dialTcp, sleep, timeoutSignal } from '@flotilla/base';
+import {
+  type Clock,
+  type DialOptions,
+  type DialTarget,
+  type TargetCheck,
+  allowedAddresses,
+  checkName,
+  codeOf,
+  dialRemote,
+  dialResolved,
+  isOwnAddress,
+  targetRefusal,
+  dialTcp,
+  sleep,
+  timeoutSignal,
+} from '@flotilla/base';
 import type { Dispatcher } from 'undici';
 import { type Environment, hostOf, openTunnel, portOf, proxyFor, proxyHeaders } from './http-proxy.ts';
 import { machineCas } from './machine-cas.ts';
@@ -33,6 +48,8 @@ export interface Request {
   /** A function opens a stream for each attempt. */
   readonly body?: string | Uint8Array | (() => Readable);
   readonly allowsLoopback: boolean;
+  /** Replaces the rule of `allowsLoopback`. */
+  readonly check?: TargetCheck | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -52,44 +69,63 @@ const transientStatuses = [408, 429, 500, 502, 503, 504];
 /** A host that timed out is not asked again for this long, so that a hundred pods do not each wait for it. */
 const silentMs = 30_000;
 
-const loopbackHeader = 'flotilla-allow-loopback';
+/** Where a connection may go: anywhere, anywhere but to loopback and link-local addresses, or where a check allows. */
+type Reach = 'any' | 'remote' | TargetCheck;
+
+const reachHeader = 'flotilla-reach';
+
+/** The gateway has no route into its cluster, so only its own machine must be kept from a tenant. */
+const gatewayCheck: TargetCheck = async (address) =>
+  targetRefusal(address, { holder: (await isOwnAddress(address)) ? 'machine' : 'outside', trust: 'tenant' });
 
 /** Dials for the gateway's CONNECT proxy. */
-export function dialForPull(target: DialTarget, headers: IncomingHttpHeaders): Promise<Socket> {
-  return (headers[loopbackHeader] === 'true' ? dialTcp : dialRemote)(target);
+export function dialForPull(target: DialTarget, { [reachHeader]: reach }: IncomingHttpHeaders): Promise<Socket> {
+  return dialWithin(reach === 'any' || reach === 'remote' ? reach : gatewayCheck, target);
+}
+
+async function dialWithin(reach: Reach, target: DialTarget, options?: DialOptions): Promise<Socket> {
+  if (typeof reach === 'string') return (reach === 'any' ? dialTcp : dialRemote)(target, options);
+  return dialResolved(target, await allowedAddresses(target.host, reach), options);
+}
+
+/** An HTTP proxy resolves the name itself, and may be able to reach the cluster. The kubelets behind a gateway resolve no names. */
+async function checkProxied(url: URL, reach: Reach, gatewaySocket: string | undefined): Promise<void> {
+  if (typeof reach !== 'string' && gatewaySocket === undefined) await checkName(hostOf(url), reach);
 }
 
 export function createTransport(options: TransportOptions): Transport {
   const { env, clock } = options;
   const open = createConnector(options);
-  /** One for each value of `allowsLoopback`, because connections are reused. */
-  const agents = new Map<boolean, Dispatcher>();
+  /** One for each reach, because connections are reused. */
+  const agents = new Map<Reach, Dispatcher>();
   /** Origin → its timeout, and until when it counts. */
   const silent = new Map<string, { readonly untilMs: number; readonly error: unknown }>();
 
-  const agentFor = async (allowsLoopback: boolean): Promise<Dispatcher> => {
+  const agentFor = async (reach: Reach): Promise<Dispatcher> => {
     const { Agent } = (await import('undici')).default;
     const agent =
-      agents.get(allowsLoopback) ??
+      agents.get(reach) ??
       new Agent({
         connect: ({ protocol, host }, done) =>
-          void open(new URL(`${protocol}//${host}`), allowsLoopback).then(
+          void open(new URL(`${protocol}//${host}`), reach).then(
             (socket) => done(null, socket),
             (error: Error) => done(error, null),
           ),
       });
-    agents.set(allowsLoopback, agent);
+    agents.set(reach, agent);
     return agent;
   };
 
-  const sendOnce = async ({ url, allowsLoopback, body = '', ...rest }: Request): Promise<Response> => {
+  const sendOnce = async ({ url, allowsLoopback, check, body = '', ...rest }: Request): Promise<Response> => {
+    const reach = check ?? (allowsLoopback ? 'any' : 'remote');
     const request = { ...rest, body: typeof body === 'function' ? body() : body || null };
     const proxy = url.protocol === 'http:' ? proxyFor(url, env) : undefined;
     const path = url.pathname + url.search;
-    if (!proxy) return (await agentFor(allowsLoopback)).request({ ...request, origin: url.origin, path });
+    if (!proxy) return (await agentFor(reach)).request({ ...request, origin: url.origin, path });
+    await checkProxied(url, reach, options.gatewaySocket);
     // Proxies allow CONNECT only to port 443, so plain HTTP is forwarded instead.
     const headers = { ...request.headers, ...proxyHeaders(proxy), host: url.host };
-    return (await agentFor(true)).request({ ...request, origin: proxy.origin, path: url.origin + path, headers });
+    return (await agentFor('any')).request({ ...request, origin: proxy.origin, path: url.origin + path, headers });
   };
 
   const sendWithRetries = async (request: Request): Promise<Response> => {
@@ -131,11 +167,9 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
   /** Reading the machine's CAs takes 50 ms, so a context serves all hosts with the same settings. */
   const contexts = new Map<string, SecureContext>();
 
-  const dial = (url: URL, allowsLoopback: boolean, signal: AbortSignal): Promise<Socket> => {
-    if (gatewaySocket === undefined) {
-      return (allowsLoopback ? dialTcp : dialRemote)({ host: hostOf(url), port: portOf(url) }, { signal });
-    }
-    const headers = { [loopbackHeader]: String(allowsLoopback) };
+  const dial = (url: URL, reach: Reach, signal: AbortSignal): Promise<Socket> => {
+    if (gatewaySocket === undefined) return dialWithin(reach, { host: hostOf(url), port: portOf(url) }, { signal });
+    const headers = { [reachHeader]: typeof reach === 'string' ? reach : 'outside' };
     return openTunnel(connect(gatewaySocket), { to: url, headers, signal });
   };
 
@@ -159,12 +193,13 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
     }
   };
 
-  return async (url: URL, allowsLoopback: boolean): Promise<Socket> => {
+  return async (url: URL, reach: Reach): Promise<Socket> => {
     const signal = timeoutSignal(connectTimeoutMs);
     const proxy = url.protocol === 'https:' ? proxyFor(url, env) : undefined;
     try {
-      if (!proxy) return await secure(await dial(url, allowsLoopback, signal), url, signal);
-      const toProxy = await secure(await dial(proxy, true, signal), proxy, signal);
+      if (!proxy) return await secure(await dial(url, reach, signal), url, signal);
+      await checkProxied(url, reach, gatewaySocket);
+      const toProxy = await secure(await dial(proxy, 'any', signal), proxy, signal);
       return await secure(await openTunnel(toProxy, { to: url, headers: proxyHeaders(proxy), signal }), url, signal);
     } catch (error) {
       if (!signal.aborted) throw error;

@@ -12,6 +12,7 @@ import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
 import { cgroupTimer, defaultPodMaxPids } from '../pod-cgroup.ts';
 import { toSafeInteger } from '@flotilla/wire';
+import { withCheckedPulls } from './checked-pull.ts';
 import { createCriContainers } from './cri-containers.ts';
 import { failed, openCriClient } from './cri-client.ts';
 import { createImageService } from './cri-images.ts';
@@ -36,11 +37,11 @@ export interface ContainerdRuntimeOptions {
   readonly seccompDirectory: string;
   /** A directory for `subPath` mounts. containerd must see it too. */
   readonly subPathDirectory: string;
-  /** Holds a shared image until containerd has imported it. */
+  /** Holds a shared or checked image until containerd has imported it. */
   readonly importDirectory: string;
   /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
   readonly podMaxPids?: number | undefined;
-  /** Says only which registries may be on loopback; containerd has its own settings. Default: `localhost`. */
+  /** Says which registries are allowed, and applies to checked pulls; containerd has its own settings. Default: `localhost`. */
   readonly registries?: RegistrySettings | undefined;
   /** The kubelet's metrics, to which the runtime adds its own. Default: none are recorded. */
   readonly metrics?: Metrics;
@@ -54,10 +55,9 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
   const pins = await openSubPathPins(options.subPathDirectory, logger);
   const client = openCriClient(endpoint);
   const notices = createNoticeQueue();
-  const images = withImageImport(
-    createImageService(client, endpoint, options.registries ?? readRegistrySettings()),
-    options,
-  );
+  const { registries = readRegistrySettings() } = options;
+  const importing = withImageImport(createImageService(client, endpoint, registries), options);
+  const images = withCheckedPulls(importing, { ...options, client, registries });
   const unavailable = (error: unknown): never => {
     client.close();
     const message = `${messageOf(error)}; start containerd, or set --container-runtime-endpoint`;

@@ -23,7 +23,7 @@ const [pollMs, maxPolls] = [50, 600];
 
 /** Adds `shared` to `pullImage`. */
 export function withImageImport(images: ImageService, options: ImageImportOptions): ImageService {
-  const { endpoint, importDirectory: directory, clock } = options;
+  const { importDirectory: directory, clock } = options;
   const idOf = async (image: string): Promise<string | undefined> =>
     (await images.imageStatus({ image: { image } })).image?.id;
   /** One import at a time, so that the replicas of a Deployment share it. */
@@ -39,12 +39,7 @@ export function withImageImport(images: ImageService, options: ImageImportOption
       // The second name marks the image as pulled, so that the kubelet may collect it once the cluster no longer shares it.
       const byDigest = formatImageName({ ...parseImageName(name), version: { digest: shared.digest } });
       const names = [...new Set([name, byDigest])].map((one) => ({ name: one, digest: shared.digest }));
-      await runImport(writeArchive(library.store, names), endpoint);
-      for (let polls = 0; (await idOf(name)) !== id; polls += 1) {
-        if (polls === maxPolls)
-          throw new OperatingError('IMAGE_PULL_FAILED', 'containerd does not list the imported image');
-        await sleep(clock, pollMs);
-      }
+      await importArchive(writeArchive(library.store, names), { ...options, images, name, id });
       last = { reference, id };
       return id;
     } finally {
@@ -63,6 +58,26 @@ export function withImageImport(images: ImageService, options: ImageImportOption
       return { image_ref: await unlessAborted(turn, signal) };
     },
   };
+}
+
+interface ArchiveImport extends ImageImportOptions {
+  readonly images: ImageService;
+  /** One of the names in the archive. */
+  readonly name: string;
+  readonly id: string;
+}
+
+/** Resolves when CRI lists the archive's image. @throws OperatingError `IMAGE_PULL_FAILED` */
+export async function importArchive(
+  archive: AsyncIterable<Buffer>,
+  { endpoint, images, name, id, clock }: ArchiveImport,
+): Promise<void> {
+  await runImport(archive, endpoint);
+  for (let polls = 0; (await images.imageStatus({ image: { image: name } })).image?.id !== id; polls += 1) {
+    if (polls === maxPolls)
+      throw new OperatingError('IMAGE_PULL_FAILED', 'containerd does not list the imported image');
+    await sleep(clock, pollMs);
+  }
 }
 
 /** @throws OperatingError `IMAGE_PULL_FAILED` */

@@ -1,0 +1,86 @@
+/**
+ * Applies the rule of `targetRefusal` to the targets that a pod's author chooses for the kubelet: the `host` of a probe or hook, and
+ * registries. The rule holds in namespaces that enforce a Pod Security level. Elsewhere a pod could use the machine's network itself.
+ */
+import { type Node, type Pod, type Service, addressHolder, enforcedLevel, namespaces, nodes } from '@flotilla/api';
+import { type ApiClient, isNotFound } from '@flotilla/api-client';
+import { type Clock, type TargetCheck, isOwnAddress, targetRefusal } from '@flotilla/base';
+import { isStatic } from './pod-source.ts';
+
+export interface TargetChecks {
+  /** The check for a pod's pulls; undefined if it needs none. */
+  forPulls(pod: Pod, signal: AbortSignal): Promise<TargetCheck | undefined>;
+  /** The check for the `host` of a pod's probes and hooks; undefined if it needs none. */
+  forProbes(pod: Pod, signal: AbortSignal): Promise<TargetCheck | undefined>;
+}
+
+export interface TargetCheckOptions {
+  readonly client: ApiClient;
+  readonly services: { listSynced(): Promise<readonly Service[]> };
+  /** The CIDRs of all pods, where the kubelet knows them. */
+  readonly podCidrs: readonly string[];
+  /** The pods of this node. A CNI plugin may give them addresses outside of all known CIDRs. */
+  pods(): readonly Pod[];
+  currentNode(): Node | undefined;
+  readonly clock: Clock;
+}
+
+/** A probe may run every second, so what was read from the API server is used for this long. */
+const keepMs = 10_000;
+
+export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
+  const { client, services, podCidrs, clock } = options;
+  /** By the pod object, which is replaced whenever the pod changes. */
+  const levels = new WeakMap<Pod, { readonly isEnforced: boolean; readonly atMs: number }>();
+  let listed: { readonly nodes: Promise<readonly Node[]>; readonly atMs: number } | undefined;
+
+  const isTenant = async (pod: Pod, signal: AbortSignal): Promise<boolean> => {
+    if (isStatic(pod)) return false;
+    const known = levels.get(pod);
+    if (known && clock.monotonicMs() - known.atMs < keepMs) return known.isEnforced;
+    const name = { name: pod.metadata.namespace ?? 'default' };
+    try {
+      const isEnforced = enforcedLevel(await client.resource(namespaces).get(name, { signal })) !== undefined;
+      levels.set(pod, { isEnforced, atMs: clock.monotonicMs() });
+      return isEnforced;
+    } catch (error) {
+      signal.throwIfAborted();
+      // A probe must not start to fail because the API server is away. A namespace that was never read may enforce a level.
+      return known?.isEnforced ?? !isNotFound(error);
+    }
+  };
+
+  /** Keeps the last list while the API server is away. A node that may not list the others knows only itself. */
+  const listNodes = (): Promise<readonly Node[]> => {
+    if (listed && clock.monotonicMs() - listed.atMs < keepMs) return listed.nodes;
+    const last = listed?.nodes;
+    const list = client
+      .resource(nodes)
+      .list({ resourceVersion: '0' })
+      .then(
+        ({ items }) => items,
+        () => last ?? [options.currentNode()].filter((node) => node !== undefined),
+      );
+    listed = { nodes: list, atMs: clock.monotonicMs() };
+    return list;
+  };
+
+  const checkFor =
+    (namespace: string | undefined): TargetCheck =>
+    async (address) => {
+      const cluster = { pods: options.pods(), services: await services.listSynced(), nodes: await listNodes() };
+      const known = addressHolder(address, namespace, { ...cluster, ranges: podCidrs });
+      const holder = known === 'outside' && (await isOwnAddress(address)) ? 'machine' : known;
+      return targetRefusal(address, { holder, trust: 'tenant' });
+    };
+  /** Pulls share their connections, so their check is the same for all namespaces: it allows only addresses outside the cluster. */
+  const pullCheck = checkFor(undefined);
+
+  return {
+    forPulls: async (pod, signal) => ((await isTenant(pod, signal)) ? pullCheck : undefined),
+    async forProbes(pod, signal) {
+      const needsCheck = pod.spec.hostNetwork !== true && (await isTenant(pod, signal));
+      return needsCheck ? checkFor(pod.metadata.namespace) : undefined;
+    },
+  };
+}

@@ -1,0 +1,106 @@
+/**
+ * Pulls for namespaces that enforce a Pod Security level. containerd follows every redirect, token realm and layer URL of a
+ * registry, and CRI can't restrict that. So the kubelet downloads such an image itself, checks each address that it dials, and
+ * imports the image.
+ *
+ * A registry that an administrator has configured is left to containerd, whose mirrors and certificates only containerd knows.
+ */
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { OperatingError, type TargetCheck, checkName, codeOf, isRecord, messageOf } from '@flotilla/base';
+import type { ImageService, PullImageRequest } from '@flotilla/cri';
+import {
+  type RegistrySettings,
+  allowRegistryRemedy,
+  formatImageName,
+  openImageLibrary,
+  parseImageName,
+  writeArchive,
+} from '@flotilla/oci';
+import { type CriClient, failed } from './cri-client.ts';
+import { type ImageImportOptions, importArchive } from './image-import.ts';
+
+interface CheckedPullOptions extends ImageImportOptions {
+  readonly client: CriClient;
+  readonly registries: RegistrySettings;
+}
+
+/** Adds `check` to `pullImage`. */
+export function withCheckedPulls(images: ImageService, options: CheckedPullOptions): ImageService {
+  const { client, registries, clock } = options;
+  const parent = join(options.importDirectory, 'pulls');
+  rmSync(parent, { recursive: true, force: true });
+  /** Image name → its latest pull. Pulls of one name take turns, so that the replicas of a Deployment download it once. */
+  const turns = new Map<string, Promise<unknown>>();
+
+  const download = async (name: string, { auth, check }: PullImageRequest, signal: AbortSignal): Promise<string> => {
+    signal.throwIfAborted();
+    mkdirSync(parent, { recursive: true, mode: 0o700 });
+    const directory = mkdtempSync(join(parent, 'pull-'));
+    const library = openImageLibrary({ directory, registries, clock });
+    try {
+      const present = (await images.imageStatus({ image: { image: name } })).image?.id;
+      if (present !== undefined && present === (await library.resolve(name, { auth, check, signal }))) return present;
+      const id = await library.pull(name, { auth, check, signal });
+      const names = library.store.list().map((record) => ({ name: record.name, digest: record.manifest }));
+      await importArchive(writeArchive(library.store, names), { ...options, images, name, id });
+      return id;
+    } catch (error) {
+      if (codeOf(error) !== 'REGISTRY_UNAVAILABLE' || messageOf(error).endsWith('--registries')) throw error;
+      const message = `${messageOf(error)}; the kubelet pulls for this namespace without containerd's proxy and certificates, unless containerd's settings name the registry`;
+      throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error });
+    } finally {
+      await library.close();
+      await rm(directory, { recursive: true, force: true });
+    }
+  };
+
+  return {
+    ...images,
+    async pullImage(request, { signal = new AbortController().signal } = {}) {
+      const { check, shared } = request;
+      const parsed = parseImageName(request.image.image);
+      if (!check || shared || registries.allowsLoopback(parsed.host)) return images.pullImage(request, { signal });
+      const { info } = await failed(client.runtime.Status({ verbose: true }), 'IMAGE_PULL_FAILED');
+      const configured = configuredFor(parsed.host, JSON.parse(info['config'] ?? '{}'));
+      if (configured === 'every registry') await checkRegistry(parsed.host, check);
+      if (configured !== undefined) return images.pullImage(request, { signal });
+
+      const name = formatImageName(parsed);
+      const turn = Promise.allSettled([turns.get(name)]).then(() => download(name, request, signal));
+      turns.set(name, turn);
+      try {
+        return { image_ref: await turn };
+      } finally {
+        if (turns.get(name) === turn) turns.delete(name);
+      }
+    },
+  };
+}
+
+/** containerd 2 does not report its registry settings. This is its default directory for them. */
+const defaultSettings = { configPath: '/etc/containerd/certs.d' };
+
+/** Whether containerd has settings for a registry, by the configuration in its CRI status and by its directories of hosts. */
+function configuredFor(host: string, config: unknown): 'this registry' | 'every registry' | undefined {
+  const settings: Readonly<Record<string, unknown>> =
+    isRecord(config) && isRecord(config['registry']) ? config['registry'] : defaultSettings;
+  const { configPath, mirrors, configs } = settings;
+  const directories = typeof configPath === 'string' ? configPath.split(':').filter((path) => path !== '') : [];
+  const has = (name: string): boolean =>
+    [mirrors, configs].some((table) => isRecord(table) && Object.hasOwn(table, name)) ||
+    directories.some((directory) => existsSync(join(directory, name)));
+  // A directory may spell `host:5000` as `host_5000_`. Docker Hub's credentials stand under the host of its API.
+  const names = [host, host.replace(/:(\d+)$/u, '_$1_'), ...(host === 'docker.io' ? ['registry-1.docker.io'] : [])];
+  if (names.some(has)) return 'this registry';
+  return ['*', '_default'].some(has) ? 'every registry' : undefined;
+}
+
+/** @throws OperatingError `REGISTRY_UNAVAILABLE` */
+async function checkRegistry(host: string, check: TargetCheck): Promise<void> {
+  await checkName(host.replace(/:\d+$/u, '').replace(/^\[|\]$/gu, ''), check).catch((cause: unknown) => {
+    const message = `the registry ${host} is not allowed: ${messageOf(cause)}; ${allowRegistryRemedy}`;
+    throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause });
+  });
+}
