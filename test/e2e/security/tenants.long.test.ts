@@ -6,6 +6,7 @@ import { startTenantCluster } from './tenants/cluster.ts';
 import { testContainerStart } from './tenants/container-start.ts';
 import { testQuota } from './tenants/quota.ts';
 import { testRights } from './tenants/rights.ts';
+import { testTargets } from './tenants/targets.ts';
 
 const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc');
 
@@ -14,4 +15,5 @@ void t.test('tenants on a server with the sandbox and a worker with containerd',
   await testRights(t, cluster);
   await testQuota(t, cluster);
   await testContainerStart(t, cluster);
+  await testTargets(t, cluster);
 });
