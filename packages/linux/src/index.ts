@@ -24,6 +24,8 @@ export {
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
 export { isBelow, machineMounts, mountOf, unmountBelow } from './machine-mounts.ts';
 export { isInMemoryDirectory, openMemoryDirectory, removeMemoryDirectoriesBelow } from './memory-directory.ts';
+export { runNft, tableRemoval, tableReplacement } from './nftables/nft.ts';
+export { type TableKeeper, createTableKeeper } from './nftables/table-keeper.ts';
 export { adjustOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {

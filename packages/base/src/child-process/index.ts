@@ -90,6 +90,8 @@ export interface RunOptions extends Pick<CommandOptions, 'cwd' | 'env' | 'cgroup
   readonly timeoutMs?: number;
   /** Kills the program. */
   readonly signal?: AbortSignal;
+  /** Called with the program's pid before the program gets its input. */
+  readonly onSpawn?: (pid: number) => void;
 }
 
 /** The program is killed if it writes more than this to one stream. */
@@ -98,11 +100,12 @@ const outputMaxBytes = 64 << 20;
 /** Runs a program to completion, whatever its exit code. Rejects with Node's error if it cannot be started. */
 export async function runProgram(
   [file = '', ...args]: readonly string[],
-  { input, timeoutMs, signal, ...options }: RunOptions = {},
+  { input, timeoutMs, signal, onSpawn, ...options }: RunOptions = {},
 ): Promise<ProgramResult> {
   const stdin = input === undefined ? 'ignore' : 'pipe';
   const child = spawn(file, args, { ...options, stdio: [stdin, 'pipe', 'pipe'] });
   await once(child, 'spawn');
+  if (child.pid !== undefined) onSpawn?.(child.pid);
   const streams = [child.stdout, child.stderr];
   const kill = (): void => {
     child.kill('SIGKILL');

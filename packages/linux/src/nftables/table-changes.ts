@@ -1,0 +1,45 @@
+/** Follows the changes that other programs make to nftables in this process's network namespace. It costs nothing while there are none. */
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import { OperatingError } from '@flotilla/base';
+import { readScript, spawn } from '@flotilla/base/child-process';
+import { toolEnvironment } from '../tools.ts';
+import { isOwnSender } from './nft.ts';
+
+export interface TableChangeListener {
+  /** Called once. Every later change is reported. */
+  ready(): void;
+  /** @param table family and name, such as `ip filter`; undefined if notifications were lost, so that any table may have changed */
+  changed(table: string | undefined): void;
+}
+
+/** The kernel's NFPROTO numbers. */
+const families: Readonly<Record<string, string>> = {
+  1: 'inet',
+  2: 'ip',
+  3: 'arp',
+  5: 'netdev',
+  7: 'bridge',
+  10: 'ip6',
+};
+
+/** Resolves once the signal is aborted and the helper process has ended. Rejects if the helper ends earlier, or can't be started. */
+export async function followTableChanges(listener: TableChangeListener, signal: AbortSignal): Promise<void> {
+  const program = readScript(new URL('./table-changes.pl', import.meta.url));
+  const child = spawn('perl', ['-e', program], { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    if (line === 'ready') return listener.ready();
+    const [sender, family, name] = line.split(' ');
+    if (!isOwnSender(Number(sender)))
+      listener.changed(family === undefined ? undefined : `${families[family]} ${name}`);
+  });
+  const kill = (): void => void child.kill('SIGKILL');
+  signal.addEventListener('abort', kill);
+  try {
+    const [complaint] = await Promise.all([text(child.stderr), once(child, 'close')]);
+    if (!signal.aborted) throw new OperatingError('NFT_FAILED', complaint.trim() || 'the helper process was killed');
+  } finally {
+    signal.removeEventListener('abort', kill);
+  }
+}
