@@ -21,6 +21,7 @@ import {
   type Suspects,
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
+import { createTableKeeper } from '@flotilla/linux';
 import { type Dataplane, type RouteNotices, withLocalhostIn } from './table/dataplane.ts';
 import { createHealthServers, healthChecks } from './health-checks.ts';
 import { proxyMetrics } from './metrics.ts';
@@ -59,6 +60,8 @@ export interface ProxyOptions {
   readonly suspects?: Suspects | undefined;
   /** The address of this machine's DNS server. It ends with the proxy, so `close` sends `kube-dns` back to its listed endpoints. */
   readonly localDns?: string | undefined;
+  /** Called with the reason while the proxy's nftables rules can't be written or repaired, and with undefined afterwards. */
+  readonly onRulesProblem?: ((problem: string | undefined) => void) | undefined;
   /** Takes the proxy's metrics. Default: none are recorded. */
   readonly metrics?: Metrics | undefined;
   readonly logger: Logger;
@@ -110,10 +113,11 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     },
   };
   const families = problem === undefined ? await usableFamilies() : [];
+  const keeper = createTableKeeper({ onProblem: options.onRulesProblem, clock, logger });
   const sockets = userspaceDataplane({ notices, network: clusterNetwork ?? ownNetwork, clusterRanges, clock, logger });
   const dataplane =
     problem === undefined
-      ? withLocalhostIn(sockets, nftablesDataplane({ families, clusterRanges, notices, logger }))
+      ? withLocalhostIn(sockets, nftablesDataplane({ families, clusterRanges, keeper, notices, logger }))
       : sockets;
 
   const common = { clock, logger };
@@ -202,7 +206,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     informer.start(group);
   }
   suspects?.onChange(schedule);
-  if (!isOutside) keepPolicies(group, { ...common, nodeName, client, events, families, problem });
+  if (!isOutside) keepPolicies(group, { ...common, nodeName, client, events, families, keeper, problem });
   const synced = Promise.all(all.map((informer) => informer.waitForSync(group.signal))).then(converge);
   // If the proxy closes early, a caller that does not await `synced` must not get an unhandled rejection.
   markHandled(synced);
@@ -212,7 +216,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     await group.close();
     if (localDns !== undefined && all.every((informer) => informer.hasSynced())) await apply();
     events.close();
-    await Promise.all([dataplane.close(), health.close()]);
+    await Promise.all([dataplane.close(), health.close(), keeper.close()]);
   };
   return {
     synced,

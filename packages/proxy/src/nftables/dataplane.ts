@@ -1,5 +1,6 @@
 /** The dataplane in the kernel: connections go to their endpoints without passing any process, and the rules outlive this one. */
 import { type IpFamily, type Logger, ipFamilyOf, messageOf } from '@flotilla/base';
+import type { TableKeeper } from '@flotilla/linux';
 import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
 import type { RouteTable } from '../table/route.ts';
 import { createDeadEndpointTable } from './dead-endpoints.ts';
@@ -21,13 +22,19 @@ export interface NftablesOptions {
   readonly families: readonly IpFamily[];
   /** Ranges of pods. */
   readonly clusterRanges: readonly string[];
+  readonly keeper: TableKeeper;
   readonly notices: RouteNotices;
   readonly logger: Logger;
 }
 
-export function nftablesDataplane({ families, clusterRanges, notices, logger }: NftablesOptions): Dataplane {
-  const tables = families.map((family) => ({ family, table: createNftTable(serviceTableOptions(family)) }));
-  const guarding = Promise.all(families.map((family) => createDeadEndpointTable(family).apply([]))).catch(
+export function nftablesDataplane({ families, clusterRanges, keeper, notices, logger }: NftablesOptions): Dataplane {
+  // A UDP client that began while the rules were missing would never reach an endpoint.
+  const afterRepair = (): Promise<unknown> => forgetStaleFlows({ before: new Map(), after: served });
+  const tables = families.map((family) => ({
+    family,
+    table: createNftTable(serviceTableOptions(family), { keeper, afterRepair }),
+  }));
+  const guarding = Promise.all(families.map((family) => createDeadEndpointTable(family, keeper).apply([]))).catch(
     (error: unknown) => logger.warn('connections to a dead endpoint will not be retried', { reason: messageOf(error) }),
   );
   let served: RouteTable = new Map();

@@ -13,19 +13,20 @@
  * another endpoint.
  */
 import type { IpFamily } from '@flotilla/base';
+import type { TableKeeper } from '@flotilla/linux';
 import { type NftTable, createNftTable } from './nft-table.ts';
 import { familySyntax } from './ruleset.ts';
 
 /** The bit in the mark of a connection that could have gone to another endpoint. */
 export const hasChoiceMark = 0x8000;
 
-export function createDeadEndpointTable(family: IpFamily): NftTable {
+export function createDeadEndpointTable(family: IpFamily, keeper: TableKeeper): NftTable {
   const { ip } = familySyntax[family];
   const rules = `
   tcp flags & (syn | rst) == 0 accept
   ct state new ct status dnat ct timeout set "brief"
   ct status dying ct mark & ${hasChoiceMark} != 0 tcp flags & rst != 0 goto refusal`;
-  return createNftTable({
+  const options = {
     table: `${ip} flotilla-dead-endpoints`,
     skeleton: `
 ct timeout brief { protocol tcp; l3proto ${ip}; policy = { close: 1, syn_sent: 1 }; }
@@ -37,5 +38,6 @@ chain arriving {
 chain leaving {
   type filter hook output priority 0${rules}
 }`,
-  });
+  };
+  return createNftTable(options, { keeper, isOptional: true });
 }

@@ -1,9 +1,9 @@
 /**
- * One table of nftables, which only this process changes. The table outlives its process: the next process replaces it, in one transaction
- * unless the table is too large for that.
+ * One table of nftables. If another program changes it, its keeper has it replaced. The table outlives its process, and the next process
+ * replaces it too. A replacement is one transaction unless the table is too large for that.
  */
 import { OperatingError, messageOf } from '@flotilla/base';
-import { runProgram } from '@flotilla/base/child-process';
+import { type TableKeeper, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
 import { type Command, type Part, TableContent } from './ruleset.ts';
 
 export interface NftTable {
@@ -20,31 +20,41 @@ export interface NftTableOptions {
   readonly skeleton: string;
 }
 
-/** The PATH includes the directories of administration programs, which that of an ordinary user often lacks. */
-export const toolEnvironment = { PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' };
+export interface TableUpkeep {
+  readonly keeper: TableKeeper;
+  /** True for a table that some kernels can't have. It is repaired only if its first write succeeds. Default: false. */
+  readonly isOptional?: boolean;
+  /** Called after each repair, to undo what the damage has caused. */
+  readonly afterRepair?: () => Promise<unknown>;
+}
+
 /** The kernel's answer to a transaction that is too large for an ordinary user. */
 const tooLarge = 'Message too long';
 
-export function createNftTable({ table, skeleton }: NftTableOptions): NftTable {
+export function createNftTable({ table, skeleton }: NftTableOptions, upkeep: TableUpkeep): NftTable {
+  const { keeper, isOptional = false, afterRepair } = upkeep;
+  /** Undefined while the state of the table is not known. The next write then replaces the whole table. */
   let present: TableContent | undefined;
-  let wanted: readonly Part[] | undefined;
+  let wanted: readonly Part[] | 'absent' = 'absent';
+  let isDue = false;
+  let isDamaged = false;
   let writing: Promise<void> | undefined;
   /** The most elements in one transaction, as far as is known. */
   let elementsMax = Infinity;
 
-  const write = async (next: readonly Part[]): Promise<void> => {
-    const first: readonly Command[] = present ? [] : [{ text: fresh(table, skeleton), elements: 0 }];
-    const content = present ?? new TableContent(table);
-    const commands = [...first, ...content.replace(next)];
-    // After a failure, the state of the table is not known, so the next write replaces the whole table.
-    present = undefined;
-    await runAll(commands);
+  const write = async (): Promise<void> => {
+    const known = isDamaged ? undefined : present;
+    [present, isDue, isDamaged] = [undefined, false, false];
+    if (wanted === 'absent') return void (await runNft(tableRemoval(table)));
+    const first: readonly Command[] = known ? [] : [{ text: tableReplacement(table, skeleton), elements: 0 }];
+    const content = known ?? new TableContent(table);
+    await runAll([...first, ...content.replace(wanted)]);
     present = content;
   };
   const runAll = async (commands: readonly Command[]): Promise<void> => {
     for (const transaction of transactions(commands, elementsMax)) {
       try {
-        await runNft([], transaction.map(({ text: line }) => line).join('\n'));
+        await runNft(transaction.map(({ text: line }) => line).join('\n'));
       } catch (error) {
         if (transaction.length === 1 || !messageOf(error).includes(tooLarge)) throw error;
         elementsMax = Math.floor(transaction.reduce((sum, { elements }) => sum + elements, 0) / 2);
@@ -54,42 +64,36 @@ export function createNftTable({ table, skeleton }: NftTableOptions): NftTable {
   };
   const writeAll = async (): Promise<void> => {
     try {
-      while (wanted) {
-        const next = wanted;
-        wanted = undefined;
-        await write(next);
-      }
+      while (isDue) await kept.write(write);
     } finally {
       writing = undefined;
     }
   };
-  return {
-    apply(parts) {
-      wanted = parts;
-      return (writing ??= writeAll());
-    },
-    removeLeftOver: () => runNft([], removal(table)),
+  const request = (next: typeof wanted): Promise<void> => {
+    [wanted, isDue] = [next, true];
+    return (writing ??= writeAll());
   };
+  const kept = keeper.add(table, {
+    isOptional,
+    shouldExist: () => present !== undefined,
+    async rewrite() {
+      isDamaged = true;
+      await request(wanted);
+      await afterRepair?.();
+    },
+  });
+  return { apply: request, removeLeftOver: () => request('absent') };
 }
 
 /** Tests whether this process may write such a table in its network, and removes the test table. @returns why it can't */
 export async function nftProblem({ table, skeleton }: NftTableOptions): Promise<string | undefined> {
   try {
-    await runNft(['--check'], fresh(table, skeleton));
+    await runNft(tableReplacement(table, skeleton), ['--check']);
     return undefined;
   } catch (error) {
     if (error instanceof OperatingError) return error.message;
     throw error;
   }
-}
-
-/** The commands that delete a table. They first add it, because deleting a missing table fails. */
-function removal(table: string): string {
-  return `add table ${table}\ndelete table ${table}`;
-}
-
-function fresh(table: string, skeleton: string): string {
-  return `${removal(table)}\ntable ${table} {\n${skeleton}\n}`;
 }
 
 function transactions(commands: readonly Command[], elementsMax: number): readonly (readonly Command[])[] {
@@ -102,15 +106,4 @@ function transactions(commands: readonly Command[], elementsMax: number): readon
     } else parts.push({ commands: [command], elements: command.elements });
   }
   return parts.map((part) => part.commands);
-}
-
-/** @throws OperatingError `NFT_FAILED` */
-async function runNft(flags: readonly string[], script: string): Promise<void> {
-  const options = { env: toolEnvironment, input: `${script}\n` };
-  const { code, stderr } = await runProgram(['nft', ...flags, '-f', '-'], options).catch((cause: unknown) => {
-    throw new OperatingError('NFT_FAILED', `the program "nft" cannot be started: ${messageOf(cause)}`, { cause });
-  });
-  if (code === 0) return;
-  const [reason = ''] = stderr.trim().split('\n');
-  throw new OperatingError('NFT_FAILED', reason || `nft ended with code ${code}`);
 }

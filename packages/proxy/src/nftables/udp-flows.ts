@@ -6,8 +6,8 @@
  */
 import { type IpFamily, ipFamilyOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
+import { toolEnvironment } from '@flotilla/linux';
 import { type Endpoint, type Route, type RouteTable, endpointKey, routeKey } from '../table/route.ts';
-import { toolEnvironment } from './nft-table.ts';
 
 type RouteChange = Readonly<Record<'before' | 'after', RouteTable>>;
 
@@ -83,7 +83,7 @@ async function forget({ host, port, endpoint }: Flows): Promise<void> {
 
 /** @returns the output of the program; undefined when the program has failed */
 function conntrack([verb = '', ...filter]: readonly string[]): Promise<string | undefined> {
-  return runProgram(['conntrack', verb, '--proto', 'udp', ...filter], { env: toolEnvironment }).then(
+  return runProgram(['conntrack', verb, '--proto', 'udp', ...filter], { env: toolEnvironment() }).then(
     ({ code, stdout }) => (code === 0 ? stdout : undefined),
     () => undefined,
   );

@@ -2,6 +2,7 @@
 import { type EndpointSlice, type Pod, endpointSlices, namespaces, networkPolicies, nodes, pods } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, createInformer } from '@flotilla/api-client';
 import { type Clock, type IpFamily, type Logger, type TaskGroup, messageOf } from '@flotilla/base';
+import type { TableKeeper } from '@flotilla/linux';
 import { createPolicyTable, createSourceTable, policyRuleset } from './policy-table.ts';
 
 export interface PoliciesOptions {
@@ -10,6 +11,7 @@ export interface PoliciesOptions {
   readonly events: EventRecorder;
   /** The IP families of which this node has rules in the kernel. */
   readonly families: readonly IpFamily[];
+  readonly keeper: TableKeeper;
   /** Why policies cannot be enforced here; undefined if they can. */
   readonly problem: string | undefined;
   readonly clock: Clock;
@@ -18,7 +20,7 @@ export interface PoliciesOptions {
 
 export function keepPolicies(
   group: TaskGroup,
-  { nodeName, client, events, families, problem, clock, logger }: PoliciesOptions,
+  { nodeName, client, events, families, keeper, problem, clock, logger }: PoliciesOptions,
 ): void {
   const known = createInformer(client, networkPolicies, { clock, logger });
   const others = [
@@ -27,7 +29,7 @@ export function keepPolicies(
     createInformer(client, endpointSlices, { clock, logger, ...dnsSlices }),
     createInformer(client, nodes, { clock, logger, fieldSelector: `metadata.name=${nodeName}` }),
   ] as const;
-  const tables = families.map((family) => ({ family, table: createPolicyTable(family) }));
+  const tables = families.map((family) => ({ family, table: createPolicyTable(family, keeper) }));
   let isFollowing = false;
   let isScheduled = false;
 
@@ -42,7 +44,7 @@ export function keepPolicies(
   });
 
   // It does not wait for a policy: the limits of the egress know a pod by its address too.
-  const sourceTables = problem === undefined ? families.map(createSourceTable) : [];
+  const sourceTables = problem === undefined ? families.map((family) => createSourceTable(family, keeper)) : [];
   const checkingSources = Promise.all(sourceTables.map((table) => table.apply([]))).catch((error: unknown) => {
     logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: messageOf(error) });
   });

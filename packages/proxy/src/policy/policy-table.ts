@@ -4,6 +4,7 @@
  */
 import { probeAddressIn } from '@flotilla/api';
 import type { IpFamily } from '@flotilla/base';
+import type { TableKeeper } from '@flotilla/linux';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
 import { type FamilySyntax, type Part, familySyntax } from '../nftables/ruleset.ts';
 import { type Range, addressRanges, addressText, includes, merged, portText } from '../table/ranges.ts';
@@ -43,17 +44,17 @@ chain forward {
 }`;
 }
 
-export function createPolicyTable(family: IpFamily): NftTable {
+export function createPolicyTable(family: IpFamily, keeper: TableKeeper): NftTable {
   const syntax = familySyntax[family];
-  return createNftTable({ table: `${syntax.ip} flotilla-policies`, skeleton: skeleton(syntax) });
+  return createNftTable({ table: `${syntax.ip} flotilla-policies`, skeleton: skeleton(syntax) }, { keeper });
 }
 
 /**
  * Policies know a pod by its address, and a pod with a raw socket can send from any address. This table drops such packets on the links of
  * the sandbox runtime, whose names begin with `pod`, and on those of the CNI plugin `ptp`. The table is one of its own, so that policies hold also where the kernel lacks `fib`.
  */
-export function createSourceTable(family: IpFamily): NftTable {
-  return createNftTable({
+export function createSourceTable(family: IpFamily, keeper: TableKeeper): NftTable {
+  const options = {
     table: `${familySyntax[family].ip} flotilla-sources`,
     skeleton: `
 chain arriving {
@@ -61,7 +62,8 @@ chain arriving {
   iifname "pod*" fib saddr . iif oif missing drop
   iifname "veth*" fib saddr . iif oif missing drop
 }`,
-  });
+  };
+  return createNftTable(options, { keeper, isOptional: true });
 }
 
 /** @param podCidrs the node's ranges for its pods */
