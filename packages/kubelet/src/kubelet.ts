@@ -189,7 +189,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     logger,
   });
   const server = await startServer(options, { pods, usage, localVolumes, clock });
-  const routes = options.podRoutes && createPodRoutes({ ...options.podRoutes, client, changed, clock, logger });
+  const routes = options.podRoutes && createPodRoutes({ ...options.podRoutes, client, pods, changed, clock, logger });
   const nodeStatus: NodeStatusUpdater = createNodeStatusUpdater({
     client,
     runtime,
@@ -206,7 +206,8 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   const registered = nodeStatus.registered(group.signal);
   // If the kubelet closes early, a caller that does not await the registration must not get an unhandled rejection.
   markHandled(registered);
-  for (const part of [nodeStatus, routes, pods, evictions, imageGc]) part?.start(group);
+  await routes?.start(group);
+  for (const part of [nodeStatus, pods, evictions, imageGc]) part?.start(group);
   startRenewals(options, { group, registered, currentNode, server, clock });
   localVolumes.start(registered);
 

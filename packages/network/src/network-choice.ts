@@ -1,8 +1,9 @@
 /** Decides from the kubelet's flags how its pods are connected. */
 import { OperatingError, ipFamilyOf, parseIpRange } from '@flotilla/base';
-import { type CniSettings, cniConfigFile } from './cni.ts';
+import { type CniSettings, cniConfigFile } from './machine/cni.ts';
+import type { LinkMaker } from './machine/link-rules.ts';
 import type { PodRouteSettings } from './pod-routes.ts';
-import { isWithin } from './route-plan.ts';
+import { isWithin } from './machine/route-plan.ts';
 
 /** The kubelet's flags that concern the pod network. */
 export interface NetworkFlags {
@@ -64,6 +65,7 @@ export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkC
     cni,
     routes: {
       mode,
+      linkMaker: chooseLinkMaker({ hasOwnLinks: usesMachine && !hasPlugins, isManaged }),
       nodeAddress,
       ownRanges,
       clusterRanges,
@@ -72,6 +74,11 @@ export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkC
       endWithKubelet: usesMachine && (flags['stop-pods-on-exit'] || flags['end-pods-when-killed']),
     },
   };
+}
+
+function chooseLinkMaker({ hasOwnLinks, isManaged }: Record<'hasOwnLinks' | 'isManaged', boolean>): LinkMaker {
+  if (hasOwnLinks) return 'sandbox';
+  return isManaged ? 'ptp' : 'plugins';
 }
 
 function invalid(message: string): OperatingError {

@@ -1,27 +1,28 @@
-/** Keeps this machine's routes to the other nodes' pod CIDRs in sync with the Node objects. */
+/**
+ * Keeps this machine's part of the pod network in sync with the Node objects, and repairs what other programs change. The kernel's
+ * announcements say when a pass is needed, so an idle machine only reads a few sysctls. See docs/decisions/repairing-the-network.md.
+ */
 import { existsSync } from 'node:fs';
-import { type Node, internalAddressOf, nodes } from '@flotilla/api';
+import { type Node, type Pod, isTerminating, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
-import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
-import { type CleanupHook, registerCleanupHook } from '@flotilla/linux';
-import { type NodeRanges, networkOutline, readLinks, routesRemoval, setRoutes, setRules } from './machine-routes.ts';
-import { ensureManagedNetwork, probeNamespace } from './managed-network.ts';
+import { type Clock, type Logger, type TaskGroup, messageOf, sleep, untilSharedMoment } from '@flotilla/base';
+import { type CleanupHook, createTableKeeper, registerCleanupHook } from '@flotilla/linux';
+import { followLinkChanges } from './machine/link-changes.ts';
+import { type MachineNetworkSettings, createMachineNetwork } from './machine/machine-network.ts';
+import { hasLegacyIptables, probeNamespace, routesRemoval } from './machine/managed-network.ts';
 import { placeOnly } from './peer-health.ts';
-import { planRoutes } from './route-plan.ts';
 
-export interface PodRouteSettings extends NodeRanges {
-  /** `direct`: plain routes to nodes on the same subnet, VXLAN to the others. `vxlan`: VXLAN to all. */
-  readonly mode: 'direct' | 'vxlan';
+export interface PodRouteSettings extends MachineNetworkSettings {
   /** Removes the routes when this process exits. False if the pods outlive it. */
   readonly endWithKubelet: boolean;
-  /** Whether the kubelet also keeps the parts of `managed-network.ts`. */
-  readonly isManaged: boolean;
-  /** Ports of the node's address that only nodes and pods may use. */
-  readonly privatePorts: readonly number[];
+  /** Called with the reason while a part of the network can't be set up or repaired, and with undefined afterwards. */
+  readonly onRepairProblem?: ((problem: string | undefined) => void) | undefined;
 }
 
 interface PodRoutesOptions extends PodRouteSettings {
   readonly client: ApiClient;
+  /** The node's pods. */
+  readonly pods: { list(): readonly Pod[] };
   /** Called when the result of `problem` changes. */
   changed(): void;
   readonly clock: Clock;
@@ -29,9 +30,10 @@ interface PodRoutesOptions extends PodRouteSettings {
 }
 
 export interface PodRoutes {
-  start(group: TaskGroup): void;
+  /** Resolves once the rules for the pods' links are written, or have failed. Start no pod before that. */
+  start(group: TaskGroup): Promise<void>;
   /**
-   * Why the routes have not been set yet. Later failures are only logged: one bad Node must not make all nodes
+   * Why the routes have not been set yet. Later failures go to `onRepairProblem`: one bad Node must not make all nodes
    * NotReady.
    */
   problem(): string | undefined;
@@ -39,11 +41,10 @@ export interface PodRoutes {
   close(): Promise<void>;
 }
 
-/** The kernel silently drops the routes of a link that goes down, and firewalls flush rules, so both are checked this often. */
-const checkMs = 30_000;
-/** A pass runs a dozen programs, so without a sign of drift it is rare. */
-const resyncMs = 600_000;
-const retryMs = 2_000;
+/** Changes are collected for this long, so a burst of pods or a program that undoes our work costs one pass in each period. */
+const checkMs = 2_000;
+/** A pass also runs this often without an announcement. Changes inside the probe namespace have none. */
+const resyncMs = 60_000;
 
 export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const { client, clock, logger } = options;
@@ -55,60 +56,108 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
     : 'the other nodes are not known yet; the group system:nodes needs permission to list and watch nodes';
   let cleanup: CleanupHook | undefined;
   let nudge = new AbortController();
+  /** The monotonic time at which the next pass is due. */
+  let passDueMs = 0;
+  let tablesProblem: string | undefined;
+  let lastFailure: string | undefined;
+  /** A single failure is normal when a pod's link is deleted during a pass. */
+  let repeatedFailure: string | undefined;
+
+  const requestPass = (): void => void (passDueMs = 0);
+  const requestPassNow = (): void => {
+    requestPass();
+    nudge.abort();
+  };
+  const reportRepairs = (): void => options.onRepairProblem?.(tablesProblem ?? repeatedFailure);
+  const keeper = createTableKeeper({
+    onProblem(found) {
+      tablesProblem = found;
+      reportRepairs();
+    },
+    // The rules in iptables live in a table of nftables too.
+    onOtherTableChange: requestPass,
+    clock,
+    logger,
+  });
+  const network = createMachineNetwork({
+    ...options,
+    keeper,
+    runningAddresses: () => runningAddresses(options.pods.list()),
+  });
 
   const tell = (found: string | undefined): void => {
     if (problem === undefined || problem === found) return;
     problem = found;
     options.changed();
   };
-
   const converge = async (): Promise<void> => {
-    const links = await readLinks(options.nodeAddress);
-    const directSubnets = options.mode === 'direct' ? links.subnets : [];
-    await setRules({ ...options, peers: informer.list().flatMap((node) => internalAddressOf(node) ?? []) });
-    await setRoutes(planRoutes({ ...options, nodes: informer.list(), directSubnets }), options, links);
-    if (options.isManaged) await ensureManagedNetwork(options);
+    if (clock.monotonicMs() < passDueMs) {
+      network.checkSysctls();
+      if (options.isManaged && hasLegacyIptables()) await network.checkForwardRules();
+      return;
+    }
+    passDueMs = clock.monotonicMs() + resyncMs;
+    await (informer.hasSynced() ? network.connect(informer.list()) : network.guardLinks());
   };
-
+  const check = async (): Promise<void> => {
+    const setsRoutes = informer.hasSynced() && clock.monotonicMs() >= passDueMs;
+    const failure = await converge().then(() => undefined, messageOf);
+    if (failure !== undefined) requestPass();
+    if (failure !== undefined && failure !== lastFailure)
+      logger.warn('failed to set up the pod network', { reason: failure });
+    repeatedFailure = lastFailure === undefined ? undefined : failure;
+    lastFailure = failure;
+    reportRepairs();
+    if (setsRoutes) tell(network.isConnected() ? undefined : failure);
+  };
   const keep = async (signal: AbortSignal): Promise<void> => {
-    await informer.waitForSync(signal);
+    signal.addEventListener('abort', () => nudge.abort());
     while (!signal.aborted) {
+      await sleep(clock, untilSharedMoment(clock, checkMs), nudge.signal);
+      if (signal.aborted) return;
       nudge = new AbortController();
-      const failure = await converge().then(() => undefined, messageOf);
-      if (failure !== undefined) logger.warn('failed to set the routes to other nodes', { reason: failure });
-      tell(failure);
-      const interrupted = AbortSignal.any([signal, nudge.signal]);
-      await (failure === undefined ? untilDrift(clock, interrupted) : sleep(clock, retryMs, interrupted));
+      await check();
+    }
+  };
+  /** While `ip monitor` does not run, each check is a whole pass. */
+  const followKernel = async (signal: AbortSignal): Promise<void> => {
+    while (!signal.aborted) {
+      await followLinkChanges(requestPass, signal).catch((error: unknown) => {
+        logger.warn('failed to watch the links and routes', { reason: messageOf(error) });
+      });
+      requestPass();
+      await sleep(clock, checkMs, signal);
+      requestPass();
     }
   };
 
   return {
-    start(group) {
+    async start(group) {
       if (options.endWithKubelet) cleanup = registerCleanupHook(routesRemoval, []);
+      group.run('changes of links and routes', followKernel);
       informer.onChange({
-        added: () => nudge.abort(),
-        deleted: () => nudge.abort(),
+        added: requestPassNow,
+        deleted: requestPassNow,
         updated(one, other) {
-          if (placeOf(one) !== placeOf(other)) nudge.abort();
+          if (placeOf(one) !== placeOf(other)) requestPassNow();
         },
       });
       informer.start(group);
+      group.run('first list of nodes', (signal) => informer.waitForSync(signal).then(requestPassNow));
+      await check();
       group.run('routes to pods', keep);
     },
     problem: () => problem && `pod network not ready: ${problem}`,
-    close: async () => cleanup?.execute(),
+    async close() {
+      await keeper.close();
+      await cleanup?.execute();
+    },
   };
 }
 
-/** Resolves when the machine's routes or chains have changed, a resync is due, or the signal is aborted. */
-async function untilDrift(clock: Clock, signal: AbortSignal): Promise<void> {
-  // The next pass reports why it can't be read.
-  const read = (): Promise<string | undefined> => networkOutline().catch(() => undefined);
-  const converged = await read();
-  for (let waitedMs = 0; waitedMs < resyncMs; waitedMs += checkMs) {
-    await sleep(clock, checkMs, signal);
-    if (signal.aborted || converged === undefined || (await read()) !== converged) return;
-  }
+function runningAddresses(pods: readonly Pod[]): ReadonlySet<string> {
+  const running = pods.filter((pod) => pod.status?.phase === 'Running' && !isTerminating(pod));
+  return new Set(running.flatMap(({ status }) => status?.podIP ?? []));
 }
 
 function placeOf({ spec, status }: Node): string {

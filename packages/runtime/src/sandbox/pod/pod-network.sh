@@ -3,10 +3,17 @@
 # The node has its IPv6 address on each link, because neighbor discovery answers only for the addresses of that link.
 set -e
 id=$1 address=$2 node=$3 link=$4 address6=$5 node6=$6
+# The remaining arguments are the sysctls of the node's end, as PATH=VALUE.
+shift 6
 trap '[ $? = 0 ] || ip netns delete "$id"' EXIT
 ip netns add "$id"
 ip link add "$link" up type veth peer name eth0 netns "$id"
-ip route add "$address/32" dev "$link" src "$node"
+for sysctl; do
+  file=/proc/sys/net/${sysctl%=*}
+  if [ -e "$file" ]; then echo "${sysctl#*=}" > "$file"; fi
+done
+# The kubelet may have seen the link already, and have added its route.
+ip route replace "$address/32" dev "$link" src "$node"
 # In a local cluster, load balancers have loopback addresses: see load-balancer-routes.sh.
 balancers=
 if [ -e /run/load-balancer-range ]; then read -r balancers < /run/load-balancer-range; fi

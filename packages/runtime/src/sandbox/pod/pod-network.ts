@@ -3,6 +3,7 @@
  * bridge, so all pod-to-pod traffic passes through the node's routing.
  */
 import { readScript } from '@flotilla/base/child-process';
+import { podLinkSysctls } from '@flotilla/network';
 import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 
 export interface PodLink {
@@ -29,7 +30,9 @@ export function openNodeNetwork(namespaces: ClusterNamespaces, router: string, i
 
 export function addPodLink(namespaces: ClusterNamespaces, { id, address, router, ipv6 }: PodLink): Promise<void> {
   const second = [ipv6?.address ?? '', ipv6?.router ?? ''];
-  return namespaces.run(podScript, [id, address, router, linkName(address), ...second]);
+  const link = linkName(address);
+  const sysctls = podLinkSysctls(link, { hasIpv6: ipv6 !== undefined }).map(({ path, value }) => `${path}=${value}`);
+  return namespaces.run(podScript, [id, address, router, link, ...second, ...sysctls]);
 }
 
 /** Frees the address for another pod at once. A pod with `NET_ADMIN` may have deleted the link itself. */
@@ -45,7 +48,7 @@ export function removePodNetwork(namespaces: ClusterNamespaces, id: string): Pro
   return namespaces.run('ip netns delete "$1"', [id]);
 }
 
-/** `pod` plus the address in hex, because link names have at most 15 characters. The proxy relies on this prefix. */
+/** `pod` plus the address in hex, because link names have at most 15 characters. The rules of the kubelet and the proxy rely on this form. */
 function linkName(address: string): string {
   const digits = address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
   return `pod${digits.join('')}`;

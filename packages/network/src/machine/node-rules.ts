@@ -1,0 +1,63 @@
+/** The nftables table that depends on the other nodes: masquerading, and who may send into the tunnel. */
+import { ipFamilyOf } from '@flotilla/base';
+import { type NodeRanges, tunnel } from './kernel-network.ts';
+
+export const nodeTable = 'inet flotilla-pods';
+
+export interface NodeRuleInput extends NodeRanges {
+  /** The IPv4 addresses of all nodes. */
+  readonly peers: readonly string[];
+  /** Ports of the node's address that only nodes and pods may use. */
+  readonly privatePorts: readonly number[];
+}
+
+/**
+ * Masquerades egress traffic with the host's address. Non-pod traffic into the tunnel gets the tunnel's address, so
+ * that replies return through the tunnel. Only nodes may send into the tunnel, and only at this node's registered address: anybody else
+ * could forge any pod's packets. TCP segments are clamped to the tunnel's MTU, because many clients never hear of a lower one.
+ *
+ * Masquerading keeps a source port if it can. A pod that sent from port 4789 to each port of another node would therefore get that
+ * node's tunnel traffic as its replies. So connections from such ports get high ones. NFS servers insist on 600 to 1023.
+ */
+export function nodeRules({ nodeAddress, ownRanges, clusterRanges, peers, privatePorts }: NodeRuleInput): string {
+  const ownUdpPorts = `udp sport { ${[...new Set([tunnel.port, ...privatePorts])].join(', ')} }`;
+  const masquerading = ownRanges.flatMap((own) => {
+    const ip = ipFamilyOf(own) === 'IPv4' ? 'ip' : 'ip6';
+    const pods = `{ ${clusterRanges.filter((range) => ipFamilyOf(range) === ipFamilyOf(own)).join(', ')} }`;
+    return [
+      `${ip} saddr ${own} ${ip} daddr != ${pods} fib daddr type unicast goto egress`,
+      `oifname "${tunnel.name}" ${ip} saddr != ${pods} masquerade`,
+    ];
+  });
+  const tunneled = `udp dport ${tunnel.port} @th,96,24 ${tunnel.id}`;
+  const podRanges = clusterRanges.filter((range) => ipFamilyOf(range) === 'IPv4');
+  const strangers = ['ip saddr != @nodes', ...podRanges.map((range) => `ip saddr != ${range}`)].join(' ');
+  return `
+set nodes { type ipv4_addr; elements = { ${[...new Set([nodeAddress, ...peers])].sort().join(', ')} }; }
+chain egress {
+  ${ownUdpPorts} masquerade to :32768-65535
+  tcp sport != 600-1023 masquerade to :32768-65535
+  masquerade
+}
+chain leaving {
+  type nat hook postrouting priority 110
+  ${masquerading.join('\n')}
+}
+chain masqueraded {
+  type filter hook postrouting priority 120
+  ${ownUdpPorts} ct state new ct status snat ip saddr ${nodeAddress} drop comment "a port that was drawn after a collision"
+}
+chain passing {
+  type filter hook forward priority -10
+  ${tunneled} ip daddr @nodes drop
+  oifname "${tunnel.name}" tcp flags syn tcp option maxseg size set rt mtu
+  iifname "${tunnel.name}" tcp flags syn tcp option maxseg size set rt mtu
+}
+chain ending {
+  type filter hook input priority 0
+  ${tunneled} ip saddr != @nodes drop
+  ${tunneled} ip daddr != ${nodeAddress} drop
+  ${tunneled} meta nfproto ipv6 drop
+  ${privatePorts.map((port) => `meta l4proto { tcp, udp } th dport ${port} ct direction original ${strangers} drop`).join('\n')}
+}`;
+}

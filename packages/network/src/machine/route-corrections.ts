@@ -1,0 +1,101 @@
+/** Compares the tunnel and the routes to other nodes with the kernel. A pure function. */
+import { ipAddressIn, ipNumber } from '@flotilla/base';
+import { type PodRoute, tunnelMacOf } from './route-plan.ts';
+import {
+  type Correction,
+  type KernelNetwork,
+  type KernelRoute,
+  type Link,
+  type NodeRanges,
+  findUplink,
+  routeProtocol,
+  tunnel,
+  tunnelOverheadBytes,
+} from './kernel-network.ts';
+
+const ip = (command: string): Correction => ({ tool: 'ip', command });
+const bridge = (command: string): Correction => ({ tool: 'bridge', command });
+
+/** Returns the commands that make the kernel have these routes and no others of ours. It is empty if the kernel is right. */
+export function routeCorrections(
+  routes: readonly PodRoute[],
+  node: NodeRanges,
+  kernel: KernelNetwork,
+): readonly Correction[] {
+  const found = kernel.links.find(({ ifname }) => ifname === tunnel.name);
+  const isNeeded = routes.some(({ tunnelTo }) => tunnelTo !== undefined);
+  const link = isNeeded && found && isOurTunnel(found, node.nodeAddress) ? found : undefined;
+  // A deleted link takes its routes and entries with it.
+  const present = link
+    ? kernel
+    : { ...kernel, neighbors: [], fdb: [], nodeRoutes: kernel.nodeRoutes.filter(({ dev }) => dev !== tunnel.name) };
+  return [
+    ...(found && !link ? [ip(`link delete ${tunnel.name}`)] : []),
+    ...(isNeeded ? [...linkCorrections(link, node, kernel), ...endCorrections(routes, present)] : []),
+    ...tableCorrections(routes, present.nodeRoutes),
+  ];
+}
+
+function isOurTunnel({ address, linkinfo }: Link, nodeAddress: string): boolean {
+  const wanted = { id: tunnel.id, port: tunnel.port, local: nodeAddress, learning: false };
+  const hasSettings = Object.entries(wanted).every(([name, value]) => linkinfo?.info_data?.[name] === value);
+  return hasSettings && address === tunnelMacOf(nodeAddress);
+}
+
+function linkCorrections(link: Link | undefined, node: NodeRanges, kernel: KernelNetwork): readonly Correction[] {
+  const { nodeAddress, ownRanges } = node;
+  const mtu = findUplink(kernel, nodeAddress).mtu - tunnelOverheadBytes;
+  const settings = `id ${tunnel.id} local ${nodeAddress} dstport ${tunnel.port} nolearning noudpcsum`;
+  const missing = ownRanges
+    .map((range) => ipAddressIn(range, 0))
+    .filter((address) => link?.addr_info.some(({ local }) => isSameAddress(local, address)) !== true);
+  return [
+    ...(link ? [] : [`link add ${tunnel.name} address ${tunnelMacOf(nodeAddress)} type vxlan ${settings}`]),
+    ...(link?.mtu === mtu && link.flags.includes('UP') ? [] : [`link set ${tunnel.name} up mtu ${mtu}`]),
+    ...missing.map((address) => `address replace ${address} dev ${tunnel.name}`),
+  ].map(ip);
+}
+
+/** A neighbor entry maps a route's next hop to a MAC address, and an FDB entry maps that to the node. */
+function endCorrections(routes: readonly PodRoute[], { neighbors, fdb }: KernelNetwork): readonly Correction[] {
+  const ends = routes.flatMap(({ via, tunnelTo }) => (tunnelTo === undefined ? [] : [{ via, tunnelTo }]));
+  const wantedMacs = new Map(ends.map(({ via, tunnelTo }) => [via, tunnelMacOf(tunnelTo)]));
+  const wantedNodes = new Map(ends.map(({ tunnelTo }) => [tunnelMacOf(tunnelTo), tunnelTo]));
+  const macs = new Map(neighbors.map(({ dst, lladdr }) => [dst, lladdr]));
+  const nodes = new Map(fdb.map(({ mac, dst }) => [mac, dst]));
+  const dev = `dev ${tunnel.name}`;
+  return [
+    ...[...macs.keys()].filter((via) => !wantedMacs.has(via)).map((via) => ip(`neighbour delete ${via} ${dev}`)),
+    ...[...wantedMacs]
+      .filter(([via, mac]) => macs.get(via) !== mac)
+      .map(([via, mac]) => ip(`neighbour replace ${via} lladdr ${mac} ${dev}`)),
+    ...[...nodes.keys()].filter((mac) => !wantedNodes.has(mac)).map((mac) => bridge(`fdb delete ${mac} ${dev}`)),
+    ...[...wantedNodes]
+      .filter(([mac, address]) => nodes.get(mac) !== address)
+      .map(([mac, address]) => bridge(`fdb replace ${mac} ${dev} dst ${address}`)),
+  ];
+}
+
+function tableCorrections(routes: readonly PodRoute[], present: readonly KernelRoute[]): readonly Correction[] {
+  // If two Nodes claim one range, the kernel can have only one of their routes.
+  const wanted = new Map(routes.map((route) => [route.range, route]));
+  const found = new Map(present.map((route) => [route.dst, route]));
+  const isInPlace = ({ range, via, tunnelTo }: PodRoute): boolean => {
+    const { gateway = '', dev } = found.get(range) ?? {};
+    return isSameAddress(gateway, via) && (dev === tunnel.name) === (tunnelTo !== undefined);
+  };
+  return [
+    ...[...found.keys()].filter((dst) => !wanted.has(dst)).map((dst) => `route delete ${dst} proto ${routeProtocol}`),
+    ...[...wanted.values()]
+      .filter((route) => !isInPlace(route))
+      .map(({ range, via, tunnelTo }) => {
+        const link = tunnelTo === undefined ? '' : ` dev ${tunnel.name} onlink`;
+        return `route replace ${range} proto ${routeProtocol} via ${via}${link}`;
+      }),
+  ].map(ip);
+}
+
+/** An IPv6 address can be written in several ways. */
+function isSameAddress(one: string, other: string): boolean {
+  return ipNumber(one) === ipNumber(other);
+}

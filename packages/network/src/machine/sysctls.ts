@@ -1,0 +1,60 @@
+/** The sysctls that the pod network needs. The kernel announces no change of most of them, so they are read again and again. */
+import { closeSync, openSync, readSync, writeFileSync } from 'node:fs';
+import { codeOf } from '@flotilla/base';
+
+export interface Sysctl {
+  /** Below /proc/sys/net. */
+  readonly path: string;
+  readonly value: 0 | 1;
+}
+
+export function forwardingSysctl(link: string): Sysctl {
+  return { path: `ipv4/conf/${link}/forwarding`, value: 1 };
+}
+
+/**
+ * The settings of the node's end of a pod's link. They repeat part of `link-rules.ts`, because they also hold while the ruleset is flushed,
+ * and on a node without nftables. A kernel without IPv6 lacks the last two.
+ */
+export function podLinkSysctls(link: string, { hasIpv6 }: { readonly hasIpv6: boolean }): readonly Sysctl[] {
+  return [
+    forwardingSysctl(link),
+    { path: `ipv4/conf/${link}/rp_filter`, value: 1 },
+    { path: `ipv4/conf/${link}/accept_redirects`, value: 0 },
+    { path: `ipv4/conf/${link}/accept_source_route`, value: 0 },
+    { path: `ipv4/conf/${link}/route_localnet`, value: 0 },
+    { path: `ipv6/conf/${link}/accept_ra`, value: 0 },
+    hasIpv6
+      ? { path: `ipv6/conf/${link}/accept_redirects`, value: 0 }
+      : { path: `ipv6/conf/${link}/disable_ipv6`, value: 1 },
+  ];
+}
+
+/**
+ * Sets a sysctl if it has another value. One that does not exist is skipped: its link has just been deleted, or the kernel has no IPv6.
+ * @returns true if the value was changed
+ */
+export function correctSysctl({ path, value }: Sysctl): boolean {
+  const file = `/proc/sys/net/${path}`;
+  try {
+    if (readFirstCharacter(file) === String(value)) return false;
+    writeFileSync(file, String(value));
+    return true;
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT') return false;
+    throw error;
+  }
+}
+
+const character = Buffer.alloc(1);
+
+/** `readFileSync` costs half as much again, which counts with seven files for each pod. */
+function readFirstCharacter(file: string): string {
+  const fd = openSync(file, 'r');
+  try {
+    readSync(fd, character);
+    return character.toString('latin1');
+  } finally {
+    closeSync(fd);
+  }
+}

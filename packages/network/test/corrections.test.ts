@@ -1,0 +1,115 @@
+import t from 'tap';
+import {
+  type KernelNetwork,
+  type Link,
+  findLostLinks,
+  findPodLinks,
+  podLinkCorrections,
+  routeCorrections,
+} from '@flotilla/network';
+
+const node = { nodeAddress: '192.0.2.11', ownRanges: ['10.244.1.0/24'], clusterRanges: ['10.244.0.0/16'] };
+const route = { range: '10.244.2.0/24', via: '10.244.2.0', tunnelTo: '192.0.2.12' };
+const [dev, peerMac] = ['flotilla-vxlan', '02:f1:c0:00:02:0c'];
+
+function link(ifindex: number, ifname: string, address?: string, more: Partial<Link> = {}): Link {
+  const addresses = address === undefined ? [] : [{ local: address, prefixlen: 32, scope: 'global' }];
+  return { ifindex, ifname, flags: ['UP'], mtu: 1500, addr_info: addresses, ...more };
+}
+
+const uplink = link(2, 'eth0', node.nodeAddress);
+const settings = { id: 244, port: 4789, local: node.nodeAddress, learning: false };
+const tunnel = link(3, dev, '10.244.1.0', {
+  mtu: 1450,
+  address: '02:f1:c0:00:02:0b',
+  linkinfo: { info_data: settings },
+});
+const whole: KernelNetwork = {
+  links: [uplink, tunnel],
+  nodeRoutes: [{ dst: route.range, gateway: route.via, dev }],
+  podRoutes: [],
+  neighbors: [{ dst: route.via, lladdr: peerMac }],
+  fdb: [{ mac: peerMac, dst: route.tunnelTo }],
+};
+
+t.test('only what differs from the plan is corrected', (t) => {
+  const creation = ['link add', 'link set', 'address replace', 'neighbour replace', 'fdb replace', 'route replace'];
+  const withTunnel = (change: Partial<Link>) => ({ links: [uplink, { ...tunnel, ...change }] });
+  const cases: readonly (readonly [string, Partial<KernelNetwork>, readonly string[]])[] = [
+    ['nothing differs', {}, []],
+    ['no tunnel', { links: [uplink] }, creation],
+    [
+      'a tunnel that learns',
+      withTunnel({ linkinfo: { info_data: { ...settings, learning: true } } }),
+      ['link delete', ...creation],
+    ],
+    ['a tunnel of an earlier address', withTunnel({ address: '02:f1:c0:00:02:63' }), ['link delete', ...creation]],
+    ['a tunnel that is down', withTunnel({ flags: [] }), ['link set']],
+    ['a larger MTU of the uplink', { links: [{ ...uplink, mtu: 9000 }, tunnel] }, ['link set']],
+    ['no address', withTunnel({ addr_info: [] }), ['address replace']],
+    [
+      'a route over another link',
+      { nodeRoutes: [{ dst: route.range, gateway: route.via, dev: 'eth0' }] },
+      ['route replace'],
+    ],
+    ['a route to a removed node', { nodeRoutes: [...whole.nodeRoutes, { dst: '10.244.3.0/24' }] }, ['route delete']],
+    ['a wrong neighbor', { neighbors: [{ dst: route.via, lladdr: '02:00:00:00:00:01' }] }, ['neighbour replace']],
+    ['an FDB entry for another host', { fdb: [{ mac: peerMac, dst: '203.0.113.1' }] }, ['fdb replace']],
+    ['a default FDB entry', { fdb: [...whole.fdb, { mac: '00:00:00:00:00:00', dst: '203.0.113.1' }] }, ['fdb delete']],
+  ];
+  for (const [title, change, expected] of cases) {
+    const corrections = routeCorrections([route], node, { ...whole, ...change });
+    t.same(
+      corrections.map(({ command }) => command.split(' ', 2).join(' ')),
+      expected,
+      title,
+    );
+  }
+  t.same(
+    routeCorrections([], node, whole),
+    [{ tool: 'ip', command: `link delete ${dev}` }],
+    'the last other node has left',
+  );
+  t.end();
+});
+
+const ptp = link(7, 'veth0123abcd', '10.244.1.1', { link_netnsid: 4 });
+const withPod = { ...whole, links: [uplink, ptp], podRoutes: [{ dst: '10.244.1.5', dev: ptp.ifname, scope: 'host' }] };
+const known = findPodLinks([], node, withPod);
+
+t.test("a pod's link gets back what it had, and the links of other programs are left alone", (t) => {
+  const commands = (links: readonly Link[]): readonly string[] => {
+    const kernel = { ...whole, links };
+    return findPodLinks(known, node, kernel).flatMap((one) =>
+      podLinkCorrections(one, kernel).map(({ command }) => command),
+    );
+  };
+  t.same(
+    known.flatMap((one) => podLinkCorrections(one, withPod)),
+    [],
+  );
+  t.same(commands([{ ...ptp, flags: [], addr_info: [] }]), [
+    'link set veth0123abcd up',
+    'address replace 10.244.1.1 dev veth0123abcd',
+    'route replace 10.244.1.5 dev veth0123abcd scope host',
+  ]);
+  t.same(commands([link(8, 'pod0af40106')]), ['route replace 10.244.1.6 dev pod0af40106 scope link src 192.0.2.11']);
+  t.same(
+    commands([link(8, 'pod0af40906'), link(9, 'podman0'), link(10, 'veth99999999', undefined, { flags: [] })]),
+    [],
+  );
+  t.end();
+});
+
+t.test('a deleted link counts as lost only while its pod runs, and nothing has taken its place', (t) => {
+  const running = new Set(['10.244.1.5']);
+  t.same(findLostLinks(known, running, whole), known);
+  t.same(findLostLinks(known, running, withPod), []);
+  t.same(findLostLinks(known, new Set(), whole), []);
+  t.same(
+    findLostLinks(known, running, { ...whole, links: [link(9, 'veth99999999', undefined, { link_netnsid: 4 })] }),
+    [],
+  );
+  t.same(findLostLinks(known, running, { ...whole, podRoutes: [{ dst: '10.244.1.5', dev: 'veth99999999' }] }), []);
+  t.end();
+});
