@@ -7,7 +7,7 @@ import { newestGeneration, ownGeneration } from '../backup/generation.ts';
 import { type BackupReport, backupProblems } from '../backup/schedule/timing.ts';
 import { readSchedule } from '../backup/snapshots.ts';
 import type { AdminClients } from '../components/component.ts';
-import { type MemberReport, nodeReport } from '../components/host/reports.ts';
+import { type MemberReport, networkReport, nodeReport } from '../components/host/reports.ts';
 import { observeMembers } from '../components/host/store-report.ts';
 import { machinePorts } from '../config/machine-spec.ts';
 import type { MachineRecord } from '../state/machine-record.ts';
@@ -76,6 +76,7 @@ export async function clusterStatus(
     ...memberProblems(members),
     ...(typeof asked === 'string' ? [asked] : elections.flatMap((election) => electionProblem(election) ?? [])),
     ...nodeProblems(all, times),
+    ...items.flatMap(networkProblems),
     ...ofVolumes,
     ...(typeof schedule === 'string' ? [schedule] : []),
     ...(backups ? backupProblems(backups, times.nowMs) : []),
@@ -183,6 +184,14 @@ function nodeStatus(node: Node): NodeStatus {
     certificatesExpireMs: timeOf(annotations[nodeReport.certificatesExpire]),
     lastSnapshotMs: timeOf(annotations[nodeReport.lastSnapshot]),
   };
+}
+
+function networkProblems({ metadata: { name, annotations = {} } }: Node): readonly string[] {
+  return Object.values(networkReport)
+    .flatMap((annotation) => annotations[annotation] ?? [])
+    .map(
+      (problem) => `the network of ${name} needs a repair that fails, so traffic may be lost or unfiltered: ${problem}`,
+    );
 }
 
 function quorumProblem(members: readonly MemberReport[]): string | undefined {

@@ -35,11 +35,13 @@ import { stateDirectoryAt } from '../../state/state-directory.ts';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
 import { readImageServers } from '../host/image-servers.ts';
+import { networkReport } from '../host/reports.ts';
 import { selfSignedCertificate } from '../self-signed.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
 import { type RuntimeChoice, defaultSandboxCidr, openRuntime, recordRuntimeChoice } from './kubelet-runtime.ts';
 import { openNodeClient } from './kubelet-client.ts';
 import { serveShutdown } from './kubelet-shutdown.ts';
+import { startNetworkReport } from './network-report.ts';
 
 const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
 
@@ -105,6 +107,9 @@ export const kubelet: Daemon<typeof table> = {
         logger: log,
       };
       const runtime = await openRuntime(choice);
+      const report =
+        network.routes &&
+        startNetworkReport({ client, nodeName, annotation: networkReport.kubelet, clock, logger: log });
       const running = await startKubelet({
         nodeName,
         clusterId,
@@ -115,7 +120,7 @@ export const kubelet: Daemon<typeof table> = {
         nodeAddress,
         podCidr,
         ipv6,
-        podRoutes: network.routes,
+        podRoutes: network.routes && { ...network.routes, onRepairProblem: report?.set },
         sharedVolumeDirectory: flags['local-volume-directory'] && resolve(flags['local-volume-directory']),
         volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
         csiDirectory: flags['csi-dir'],
@@ -146,8 +151,8 @@ export const kubelet: Daemon<typeof table> = {
         nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
         stopPodsOnClose,
         logger: log,
-      }).catch((error: unknown) => endAfter(error, [() => runtime.close()]));
-      const endings: EndStep[] = [() => running.close(), () => runtime.close()];
+      }).catch((error: unknown) => endAfter(error, [() => report?.close(), () => runtime.close()]));
+      const endings: EndStep[] = [() => running.close(), () => report?.close(), () => runtime.close()];
       try {
         if (!stopPodsOnClose) recordRuntimeChoice(choice);
         const shutdown = await serveShutdown({ directory: flags['root-dir'], stopper: running, clock, logger: log });

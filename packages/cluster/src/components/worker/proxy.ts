@@ -1,10 +1,12 @@
 import { hostname } from 'node:os';
-import type { OptionTable } from '@flotilla/base';
+import { type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { proxyModeOf, proxyOptions, startProxy } from '@flotilla/proxy';
 import { metricsPorts } from '../../spec.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
 import { type Daemon, logLevelOf } from '../component.ts';
+import { networkReport } from '../host/reports.ts';
 import { monitoringFlags, monitoringOf, syncedCheck } from '../monitoring.ts';
+import { startNetworkReport } from './network-report.ts';
 import { withSuspects } from './suspects.ts';
 
 const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;
@@ -24,6 +26,11 @@ export const proxy: Daemon<typeof table> = {
     };
     return startWithClient(clientOptions, (client) =>
       withSuspects({ ...probing, client }, async (suspects) => {
+        // In the other modes the proxy may lack the right to patch its Node, and only logs its problems.
+        const report =
+          flags['proxy-mode'] === 'nftables'
+            ? startNetworkReport({ client, nodeName, annotation: networkReport.proxy, clock, logger: log })
+            : undefined;
         const running = await startProxy({
           nodeName,
           client,
@@ -34,10 +41,12 @@ export const proxy: Daemon<typeof table> = {
           clusterOnly: flags['cluster-only'],
           localDns: flags['local-dns'],
           suspects,
+          onRulesProblem: report?.set,
           metrics,
           logger: log,
-        });
-        const daemon = { stopped: running.stopped, ready: running.synced, close: () => running.close() };
+        }).catch((error: unknown) => endAfter(error, [() => report?.close()]));
+        const close = (): Promise<void> => endAll([() => running.close(), () => report?.close()]);
+        const daemon = { stopped: running.stopped, ready: running.synced, close };
         return serve(daemon, { client, logger: log, readiness: syncedCheck(running.synced) });
       }),
     );

@@ -1,0 +1,61 @@
+/** Notes on the Node why the kubelet or the proxy can't repair its part of the network, so that `flotilla status` shows it. */
+import { nodes } from '@flotilla/api';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { type Clock, type Logger, createTaskGroup, messageOf, sleep } from '@flotilla/base';
+
+interface NetworkReportOptions {
+  readonly client: ApiClient;
+  readonly nodeName: string;
+  /** One of `networkReport`. */
+  readonly annotation: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface NetworkReport {
+  /** Sets the annotation, or removes it if the problem is undefined. */
+  readonly set: (problem: string | undefined) => void;
+  readonly close: () => Promise<void>;
+}
+
+const retryMs = 1_000;
+
+/** Begins by removing the annotation of an earlier process. */
+export function startNetworkReport(options: NetworkReportOptions): NetworkReport {
+  const { client, nodeName: name, annotation, clock, logger } = options;
+  const group = createTaskGroup();
+  let wanted: string | undefined;
+  let isPublishing = false;
+
+  const write = async (problem: string | undefined, signal: AbortSignal): Promise<void> => {
+    const node = await unlessNotFound(client.resource(nodes).get({ name }, { signal }));
+    if (node?.metadata.annotations?.[annotation] === problem) return;
+    const body = { metadata: { annotations: { [annotation]: problem ?? null } } };
+    await client.resource(nodes).patch({ name }, { type: 'application/merge-patch+json', body }, { signal });
+  };
+  const publish = async (signal: AbortSignal): Promise<void> => {
+    isPublishing = true;
+    let hasWarned = false;
+    while (!signal.aborted) {
+      const problem = wanted;
+      const reason = await write(problem, signal).then(() => undefined, messageOf);
+      if (reason === undefined && problem === wanted) break;
+      if (reason !== undefined && problem !== undefined && !hasWarned) {
+        logger.warn('failed to note a problem of the network on the Node', { problem, reason });
+        hasWarned = true;
+      }
+      await sleep(clock, retryMs, signal);
+    }
+    isPublishing = false;
+  };
+
+  group.run('network report', publish);
+  return {
+    set(problem) {
+      if (problem === wanted) return;
+      wanted = problem;
+      if (!isPublishing) group.run('network report', publish);
+    },
+    close: () => group.close(),
+  };
+}
