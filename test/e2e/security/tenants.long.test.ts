@@ -4,11 +4,12 @@ import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { missingTools } from '../support/tools.ts';
 import { startTenantCluster } from './tenants/cluster.ts';
 import { testContainerStart } from './tenants/container-start.ts';
+import { testLinks } from './tenants/links.ts';
 import { testQuota } from './tenants/quota.ts';
 import { testRights } from './tenants/rights.ts';
 import { testTargets } from './tenants/targets.ts';
 
-const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc');
+const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc', 'python3');
 
 void t.test('tenants on a server with the sandbox and a worker with containerd', { skip }, async (t) => {
   const cluster = await startTenantCluster(await openHosts(t));
@@ -16,4 +17,5 @@ void t.test('tenants on a server with the sandbox and a worker with containerd',
   await testQuota(t, cluster);
   await testContainerStart(t, cluster);
   await testTargets(t, cluster);
+  await testLinks(t, cluster);
 });
