@@ -92,17 +92,50 @@ export function fieldErrorText(error: FieldError): string {
 }
 
 /** Validation of a list or map stops beyond this many errors: finding all of them would only keep the server busy. */
-export const soughtErrorsMax = 1000;
+const soughtErrorsMax = 1000;
+/** It also stops beyond this many characters, because each error may repeat the same long name or value. */
+const soughtLengthMax = 1024 * 1024;
+/** The most errors that are reported. A body can have very many, and each message is much longer than the mistake. */
+const toldErrorsMax = 100;
+/** No further error is reported once the texts are this long, in characters. */
+export const toldLengthMax = 256 * 1024;
 
-/** Like `flatMap`, for errors or warnings: it stops beyond `soughtErrorsMax`. */
+type Located = Pick<FieldError, 'field' | 'message'>;
+
+/** The length of an error or of a warning; 0 for anything else. */
+function textLength(found: unknown): number {
+  if (typeof found === 'string') return found.length;
+  const { field = '', message = '' } = found as Partial<Located>;
+  return field.length + message.length;
+}
+
+/** Like `flatMap`, for errors or warnings: it stops when it has found too many, or too much text. */
 export function collect<T, Told = FieldError>(
   items: readonly T[],
   check: (item: T, index: number) => readonly Told[],
 ): readonly Told[] {
   const found: Told[] = [];
-  for (const [index, item] of items.entries()) {
-    for (const one of check(item, index)) found.push(one);
-    if (found.length > soughtErrorsMax) break;
+  let length = 0;
+  for (let index = 0; index < items.length && found.length <= soughtErrorsMax && length <= soughtLengthMax; index++) {
+    for (const one of check(items[index] as T, index)) {
+      found.push(one);
+      length += textLength(one);
+    }
   }
   return found;
+}
+
+/** Splits errors into those that an answer reports, and a remark such as `and 3 more` if there are others. */
+export function errorsToTell<T extends Located>(
+  errors: readonly T[],
+): { readonly told: readonly T[]; readonly remark: readonly string[] } {
+  const told: T[] = [];
+  let length = 0;
+  for (const error of errors.slice(0, soughtErrorsMax + 1)) {
+    if (told.length < toldErrorsMax && length <= toldLengthMax) told.push(error);
+    length += textLength(error);
+  }
+  if (told.length === errors.length) return { told, remark: [] };
+  const mayHaveStopped = errors.length > soughtErrorsMax || length > soughtLengthMax;
+  return { told, remark: [mayHaveStopped ? 'and many more' : `and ${errors.length - told.length} more`] };
 }

@@ -4,7 +4,7 @@
  */
 import type { Status, StatusDetails } from './object.ts';
 import { messageOf } from '@flotilla/base';
-import { fieldErrorText, soughtErrorsMax, type FieldError } from './field-error.ts';
+import { errorsToTell, fieldErrorText, type FieldError } from './field-error.ts';
 
 /** The one table from a Status' reason to its HTTP code (apimachinery `meta/v1/types.go`; `LeaderFenced` is Flotilla's own). */
 export const statusCodes = {
@@ -147,20 +147,25 @@ export interface FieldConflict {
   readonly field: string;
 }
 
-/** An applied configuration names fields that others have set to something else. */
-export function applyConflict(conflicts: readonly FieldConflict[]): ApiError {
+/** An applied configuration names fields that others have set to something else. @param count of all conflicts, also of unlisted ones. */
+export function applyConflict(conflicts: readonly FieldConflict[], count = conflicts.length): ApiError {
   const [first] = conflicts;
   const byManager = new Map<string, string[]>();
-  for (const { manager, field } of conflicts) byManager.set(manager, [...(byManager.get(manager) ?? []), field]);
+  for (const { manager, field } of conflicts) {
+    const fields = byManager.get(manager) ?? [];
+    fields.push(field);
+    byManager.set(manager, fields);
+  }
   const listed = [...byManager]
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([manager, fields]) => {
       return [`conflicts with ${manager}:`, ...fields.map((field) => `- ${field}`)];
     });
+  if (count > conflicts.length) listed.push(`and ${count - conflicts.length} more`);
   const message =
-    first && conflicts.length === 1
+    first && count === 1
       ? `Apply failed with 1 conflict: conflict with ${first.manager}: ${first.field}`
-      : `Apply failed with ${conflicts.length} conflicts: ${listed.join('\n')}`;
+      : `Apply failed with ${count} conflicts: ${listed.join('\n')}`;
   const causes = conflicts.map(({ manager, field }) => {
     return { reason: 'FieldManagerConflict' satisfies CauseReason, message: `conflict with ${manager}`, field };
   });
@@ -173,19 +178,14 @@ export function leaderFenced(resource: GroupResource, name: string, election: st
   return failure({ reason: 'LeaderFenced', message, details: about(resource, name) });
 }
 
-/** The most errors that are reported. A body can have very many, and each message is much longer than the mistake. */
-const toldErrorsMax = 100;
-
 /** Validation failed. `group` and `kind` name the kind, as in `Deployment.apps "web" is invalid: …`. */
 export function invalidObject(
   { group, kind }: { readonly group: string; readonly kind: string },
   name: string,
   errors: readonly FieldError[],
 ): ApiError {
-  const told = errors.slice(0, toldErrorsMax);
-  const untold = errors.length - told.length;
-  const more = errors.length > soughtErrorsMax ? 'and many more' : `and ${untold} more`;
-  const texts = [...new Set(told.map(fieldErrorText)), ...(untold > 0 ? [more] : [])];
+  const { told, remark } = errorsToTell(errors);
+  const texts = [...new Set(told.map(fieldErrorText)), ...remark];
   const summary = texts.length === 1 ? (texts[0] ?? '') : `[${texts.join(', ')}]`;
   return failure({
     reason: 'Invalid',

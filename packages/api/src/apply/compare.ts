@@ -5,7 +5,7 @@
 import { isRecord } from '@flotilla/base';
 import { deepEqual, entryOf } from '../object-rules.ts';
 import { alwaysWritten, inGoForm } from '../go-form.ts';
-import type { Field } from '../schema/schema.ts';
+import { type Field, anything } from '../schema/schema.ts';
 import { type FieldSet, emptySet, isEmptySet, memberAlone } from './field-set.ts';
 import { type Inner, type JsonRecord, type Place, type Shape, partsOf, placeOf, shapeOf } from './shape.ts';
 
@@ -33,7 +33,8 @@ type Form = 'decoded' | 'applied';
 /** Undefined stands for absent. */
 export function compare(place: Place, before: unknown, after: unknown, form: Form = 'decoded'): Comparison {
   // Most of an object is unchanged, and checking that is faster than comparing it part by part.
-  if (form === 'applied' ? before === after : deepEqual(before, after)) return nothing;
+  // Values without a schema may nest deeply, and each level would check all levels below it again.
+  if (form === 'applied' || place.schema === anything ? before === after : deepEqual(before, after)) return nothing;
   const shape = shapeOf(place);
   if (shape.type === 'leaf') return compareLeaves(place, before, after, form);
   const parts = new Parts();
@@ -53,6 +54,19 @@ type Children = Map<string, FieldSet> | undefined;
 function setWith(member: boolean, children: Children): FieldSet {
   if (children) return { member, children };
   return member ? memberAlone : emptySet;
+}
+
+const fieldElements = new Map<string, string>();
+const fieldElementsMax = 4096;
+
+/** Each item of a long list has the same fields, and V8 builds objects much faster from strings that it has seen before. */
+function fieldElement(key: string): string {
+  const known = fieldElements.get(key);
+  if (known !== undefined) return known;
+  const element = `f:${key}`;
+  if (fieldElements.size === fieldElementsMax) fieldElements.clear();
+  if (key.length < 64) fieldElements.set(key, element);
+  return element;
 }
 
 const noFields: JsonRecord = {};
@@ -81,7 +95,7 @@ class Parts {
       const place = placeOf(shape, key);
       const unset = isLiteral ? undefined : (place as Partial<Field>).unset;
       const difference = compare(place, orUnset(one, unset, before), orUnset(other, unset, after), form);
-      if (difference !== nothing) this.#add(`f:${key}`, difference);
+      if (difference !== nothing) this.#add(shape.type === 'struct' ? fieldElement(key) : `f:${key}`, difference);
     };
     for (const key in now) if (now[key] !== undefined) visit(key, entryOf(old, key), now[key]);
     for (const key in old)

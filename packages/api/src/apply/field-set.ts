@@ -43,12 +43,32 @@ export function union(a: FieldSet, b: FieldSet): FieldSet {
   return { member: a.member || b.member, children };
 }
 
+/** Returns the union of many sets, in time proportional to their total size. */
+export function unionOfAll(sets: readonly FieldSet[]): FieldSet {
+  if (sets.length <= 2) return sets.reduce(union, emptySet);
+  const byElement = new Map<string, FieldSet[]>();
+  for (const { children } of sets) {
+    for (const [element, child] of children) {
+      const others = byElement.get(element);
+      if (others) others.push(child);
+      else byElement.set(element, [child]);
+    }
+  }
+  const children = Array.from(byElement, ([element, all]) => [element, unionOfAll(all)] as const);
+  return setOf(
+    sets.some(({ member }) => member),
+    children,
+  );
+}
+
 /** Returns the paths in `a` that are not in `b`. Places inside a member of `b` stay. */
 export function difference(a: FieldSet, b: FieldSet): FieldSet {
   let children: Map<string, FieldSet> | undefined;
-  for (const [element, taken] of b.children) {
-    const child = a.children.get(element);
-    const left = child && difference(child, taken);
+  // An object may have many managers with few fields each, and one large change.
+  const fewer = b.children.size > 0 && a.children.size < b.children.size ? a : b;
+  for (const element of fewer.children.keys()) {
+    const [child, taken] = [a.children.get(element), b.children.get(element)];
+    const left = child && taken && difference(child, taken);
     if (left && left !== child) (children ??= new Map(a.children)).set(element, left);
   }
   return children || (a.member && b.member) ? setOf(a.member && !b.member, children ?? a.children) : a;
@@ -66,10 +86,19 @@ export function outside(a: FieldSet, b: FieldSet): FieldSet {
 }
 
 export function intersection(a: FieldSet, b: FieldSet): FieldSet {
-  const children = [...a.children].map(([element, child]): [string, FieldSet] => {
-    return [element, intersection(child, b.children.get(element) ?? emptySet)];
-  });
+  const children: [string, FieldSet][] = [];
+  for (const [element, child] of b.children.size === 0 ? noChildren : a.children) {
+    const other = b.children.get(element);
+    if (other) children.push([element, intersection(child, other)]);
+  }
   return setOf(a.member && b.member, children);
+}
+
+/** The number of paths that `membersOf` yields. */
+export function countMembers({ children }: FieldSet): number {
+  let count = 0;
+  for (const child of children.values()) count += Number(child.member) + countMembers(child);
+  return count;
 }
 
 /** The members, each as the elements that lead to it; those of one place come before those inside its parts. */

@@ -1,8 +1,9 @@
 /** The fields that an apply removes: its manager applied them last time, and no manager names them now, in whichever version. */
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
+import type { Steps } from '../steps.ts';
 import { compare } from './compare.ts';
-import { type FieldSet, difference, emptySet, intersection, isEmptySet, union } from './field-set.ts';
+import { type FieldSet, difference, emptySet, intersection, isEmptySet, union, unionOfAll } from './field-set.ts';
 import type { Manager } from './managers.ts';
 import { without } from './merge-configuration.ts';
 import { setOfValue, withNamedFields } from './set-of-value.ts';
@@ -19,18 +20,25 @@ export interface Ownership {
   readonly owners: readonly Owned[];
 }
 
-export function givenUp(kind: Kind, { all, last, owners }: Ownership): FieldSet {
+export function* givenUp(kind: Kind, { all, last, owners }: Ownership): Steps<FieldSet> {
   const place = rootOf(kind);
-  const present = withNamedFields(place, setOfValue(place, all));
+  const fields = setOfValue(place, all);
+  yield;
+  const present = withNamedFields(place, fields);
+  yield;
   const here = (owned: Owned): FieldSet => withNamedFields(place, translated(kind, owned, { all, present }));
-  const ownedIn = (apiVersion: string): Owned => {
-    const sets = owners.filter((owner) => owner.apiVersion === apiVersion).map(({ set }) => set);
-    return { apiVersion, set: sets.reduce(union, emptySet) };
-  };
-  let unowned = intersection(present, here(last));
   // The kind's own version comes first: mostly nothing is left after it, and no webhook has to convert.
-  for (const apiVersion of new Set([kind, ...owners].map((one) => one.apiVersion))) {
-    if (!isEmptySet(unowned)) unowned = difference(unowned, here(ownedIn(apiVersion)));
+  const byVersion = new Map<string, FieldSet[]>([[kind.apiVersion, []]]);
+  for (const { apiVersion, set } of owners) {
+    const sets = byVersion.get(apiVersion) ?? [];
+    sets.push(set);
+    byVersion.set(apiVersion, sets);
+  }
+  let unowned = intersection(present, here(last));
+  for (const [apiVersion, sets] of byVersion) {
+    if (isEmptySet(unowned)) break;
+    yield;
+    unowned = difference(unowned, here({ apiVersion, set: unionOfAll(sets) }));
   }
   return unowned;
 }

@@ -7,13 +7,16 @@
  * Objects are those of one served version. The fields of a manager that wrote in another version are compared in that
  * version.
  */
+import { toldLengthMax } from '../field-error.ts';
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import { withMetadata } from '../object-rules.ts';
 import { applyConflict } from '../status.ts';
+import { type Steps, atOnce } from '../steps.ts';
 import { type Comparison, compare, isSame } from './compare.ts';
 import {
   type FieldSet,
+  countMembers,
   difference,
   emptySet,
   intersection,
@@ -112,9 +115,19 @@ function reconciled({ conversion, resource }: Kind, managers: readonly Manager[]
 
 /** Updates `managedFields` after an update: ownership of the changed fields moves to the writer. */
 export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: readonly Manager[]): KubeObject {
+  return atOnce(trackInSteps(write, object, managers));
+}
+
+/** Does the same as `trackUpdate`, and yields between its steps. */
+export function* trackInSteps(
+  write: TrackedWrite,
+  object: KubeObject,
+  managers: readonly Manager[],
+): Steps<KubeObject> {
   const { kind, writer } = write;
   const comparisonIn = comparisons(write, object);
   const own = comparisonIn(writer.apiVersion);
+  yield;
   const changed = own ? difference(union(own.added, own.modified), unmanaged) : emptySet;
   const others = reconciled(kind, managers).flatMap((manager) => {
     const seen = comparisonIn(manager.apiVersion);
@@ -122,6 +135,7 @@ export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: r
     const set = [seen.added, seen.modified, seen.removed].reduce(difference, manager.set);
     return [set === manager.set ? manager : { ...manager, set }];
   });
+  yield;
   if (isEmptySet(changed)) return withManagers(object, others);
   const before = others.find((manager) => isSameWriter(manager, writer));
   const after = { ...writer, set: before ? union(before.set, changed) : changed };
@@ -157,7 +171,12 @@ const beforeFirstApply = 'before-first-apply';
  * Server-side apply: merges the configuration into the live object, and updates its `managedFields`.
  * @throws ApiError Conflict, which lists each manager and field.
  */
-export function applyConfiguration(write: TrackedWrite, { fields, force }: Configuration): KubeObject {
+export function applyConfiguration(write: TrackedWrite, configuration: Configuration): KubeObject {
+  return atOnce(applyInSteps(write, configuration));
+}
+
+/** Does the same as `applyConfiguration`, and yields between its steps. */
+export function* applyInSteps(write: TrackedWrite, { fields, force }: Configuration): Steps<KubeObject> {
   const { kind, live, writer, resetFields } = write;
   const place = rootOf(kind);
   const managers = reconciled(kind, managersBefore(write));
@@ -165,26 +184,33 @@ export function applyConfiguration(write: TrackedWrite, { fields, force }: Confi
   const others = managers.filter((manager) => !isSameWriter(manager, writer));
   const wanted = difference(outside(setOfValue(place, fields), setOfPaths(resetFields)), unmanaged);
 
+  yield;
   const all = merged(place, live ? bare(live) : {}, fields) as KubeObject;
+  yield;
   const owners = [...others, { apiVersion: kind.apiVersion, set: union(wanted, unmanaged) }];
-  const object = last ? without(place, all, givenUp(kind, { all, last, owners })) : all;
+  const removed = last ? yield* givenUp(kind, { all, last, owners }) : emptySet;
+  yield;
+  const object = without(place, all, removed);
   const result = { apiVersion: kind.apiVersion, kind: kind.kind, ...(object as object) } as KubeObject;
 
+  yield;
   const comparisonIn = comparisons(write, result);
   const conflicts: Manager[] = [];
   const left = others.flatMap((manager) => {
     const theirs = comparisonIn(manager.apiVersion);
     if (!theirs) return [];
-    const taken = intersection(manager.set, union(theirs.added, theirs.modified));
+    const taken = union(intersection(manager.set, theirs.added), intersection(manager.set, theirs.modified));
     if (!isEmptySet(taken)) conflicts.push({ ...manager, set: taken });
     return [{ ...manager, set: difference(difference(manager.set, taken), theirs.removed) }];
   });
   const foreign =
     live && writer.name === kubectl ? conflictsOutside(conflicts, lastAppliedFields(kind, bare(live))) : conflicts;
   if (foreign.length > 0 && !force) throw conflictOf(foreign);
+  yield;
   // The time is that of the manager's last change to the object: one that only shares fields has none.
   const isUnchanged = live !== undefined && isSame(compare(place, bare(live), bare(result), 'applied'));
   const after: Manager = { ...writer, time: isUnchanged ? (last?.time ?? '') : writer.time, set: wanted };
+  yield;
   const renewed = writer.name === kubectl ? withLastApplied(result, fields) : result;
   return withManagers(renewed, [...left, after]);
 }
@@ -204,11 +230,21 @@ function managersBefore({ kind, live, writer: applier, resetFields }: TrackedWri
   return managersOf(trackUpdate({ kind, live: undefined, writer, resetFields }, live, [])) ?? [];
 }
 
+/** Each listed conflict repeats its manager and its whole path, so the list ends when it has become long. */
 function conflictOf(conflicts: readonly Manager[]): Error {
+  const listed: { readonly manager: string; readonly field: string }[] = [];
+  let length = 0;
+  for (const conflict of conflicts) {
+    for (const path of membersOf(conflict.set)) {
+      if (length > toldLengthMax) break;
+      const [manager, field] = [managerText(conflict), pathText(path)];
+      listed.push({ manager, field });
+      length += manager.length + field.length;
+    }
+  }
   return applyConflict(
-    conflicts.flatMap((manager) =>
-      [...membersOf(manager.set)].map((path) => ({ manager: managerText(manager), field: pathText(path) })),
-    ),
+    listed,
+    conflicts.reduce((sum, { set }) => sum + countMembers(set), 0),
   );
 }
 

@@ -1,7 +1,7 @@
 /** Reads and writes `metadata.managedFields`: which manager has set which fields. */
 import { deepEqual, inOrder, withMetadata } from '../object-rules.ts';
 import type { KubeObject, ManagedFieldsEntry } from '../object.ts';
-import { type FieldSet, fieldsV1Of, isEmptySet, setOfFieldsV1, union } from './field-set.ts';
+import { type FieldSet, fieldsV1Of, isEmptySet, setOfFieldsV1, unionOfAll } from './field-set.ts';
 
 /** One `managedFields` entry. A manager has one per API version, subresource and operation. */
 export interface Manager {
@@ -90,15 +90,22 @@ export function capped(managers: readonly Manager[]): readonly Manager[] {
   const updaters = managers.filter(({ operation }) => operation === 'Update').toSorted(byOrder);
   let excess = updaters.length - updatersMax;
   if (excess <= 0) return managers;
-  const ancient = new Map<string, Manager>();
+  const oldest = new Map<string, Manager[]>();
   const merged = new Set<Manager>();
   for (const manager of updaters) {
     if (excess <= 0) break;
-    const older = ancient.get(manager.apiVersion);
+    const older = oldest.get(manager.apiVersion) ?? [];
+    if (older.length > 0) excess--;
+    older.push(manager);
+    oldest.set(manager.apiVersion, older);
     merged.add(manager);
-    if (older) excess--;
-    const set = older ? union(older.set, manager.set) : manager.set;
-    ancient.set(manager.apiVersion, { ...manager, ...(older && { name: ancientName, subresource: '' }), set });
   }
-  return [...managers.filter((manager) => !merged.has(manager)), ...ancient.values()];
+  return [...managers.filter((manager) => !merged.has(manager)), ...[...oldest.values()].flatMap(asOneManager)];
+}
+
+/** Merges the entries of one version into one, which has the time of the last. */
+function asOneManager(managers: readonly Manager[]): readonly Manager[] {
+  const last = managers.at(-1);
+  if (!last || managers.length === 1) return managers;
+  return [{ ...last, name: ancientName, subresource: '', set: unionOfAll(managers.map(({ set }) => set)) }];
 }

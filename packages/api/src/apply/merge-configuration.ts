@@ -66,9 +66,10 @@ function mergedOrder(live: readonly string[], given: readonly string[]): readonl
 
 /** The value without the members of the set and all that is in them; null when that was everything. */
 export function without(place: Place, value: unknown, set: FieldSet): unknown {
+  if (set.children.size === 0) return value;
   const shape = shapeOf(place);
   const parts = partsOf(shape, value);
-  if (!parts || set.children.size === 0) return value;
+  if (!parts) return value;
   const kept: [string, unknown][] = [];
   const entries = Array.isArray(value)
     ? value.map((item: unknown) => [itemElement(shape, item) ?? '', { place, value: item }] as const)

@@ -26,7 +26,12 @@ export type Shape =
   | { readonly type: 'map'; readonly values: Place }
   | { readonly type: 'set' }
   /** A list of objects that are identified by the values of some of their fields. */
-  | { readonly type: 'items'; readonly keys: readonly string[]; readonly item: Place };
+  | {
+      readonly type: 'items';
+      readonly keys: readonly string[];
+      readonly sortedKeys: readonly string[];
+      readonly item: Place;
+    };
 
 const leaf: Shape = { type: 'leaf' };
 const anyLeaf: Place = { schema: { type: 'raw' }, merging: {} };
@@ -68,10 +73,12 @@ function newShape({ schema, merging }: Place): Shape {
 
 /** Lists are atomic by default. Without a `listType`, the merge key of strategic merge patches decides. */
 function listShape(item: Place, { listType, mapKeys, patchStrategy, patchMergeKey }: Merging): Shape {
-  if (listType === 'map' && mapKeys) return { type: 'items', keys: mapKeys, item };
+  if (listType === 'map' && mapKeys) return { type: 'items', keys: mapKeys, sortedKeys: mapKeys.toSorted(), item };
   if (listType === 'set') return { type: 'set' };
   if (listType !== undefined || patchStrategy?.includes('merge') !== true) return leaf;
-  return patchMergeKey === undefined ? { type: 'set' } : { type: 'items', keys: [patchMergeKey], item };
+  return patchMergeKey === undefined
+    ? { type: 'set' }
+    : { type: 'items', keys: [patchMergeKey], sortedKeys: [patchMergeKey], item };
 }
 
 /** One part of a value: the element that leads to it in a field set, its place, and what is there. */
@@ -142,16 +149,19 @@ export function itemElement(shape: Shape, item: unknown): string | undefined {
 }
 
 /** Keys that an item leaves out have their default, such as the protocol TCP of a port, or else the zero value that Go writes. */
-export function keyElement({ keys, item }: Extract<Shape, { type: 'items' }>, value: unknown): string | undefined {
+export function keyElement(
+  { sortedKeys, item }: Extract<Shape, { type: 'items' }>,
+  value: unknown,
+): string | undefined {
   const { schema } = item;
   if (!isRecord(value) || schema.type !== 'model') return undefined;
-  const pairs: [string, unknown][] = [];
-  for (const key of [...keys].sort()) {
+  let pairs = '';
+  for (const key of sortedKeys) {
     // A null key still counts as a key. Validation then reports the wrong type.
     const given = value[key] === undefined ? (schema.fields[key]?.initial ?? schema.fields[key]?.unset) : value[key];
-    if (given !== undefined) pairs.push([key, given]);
+    if (given !== undefined) pairs += `${pairs === '' ? '' : ','}${JSON.stringify(key)}:${JSON.stringify(given)}`;
   }
-  return pairs.length === 0 ? undefined : `k:${JSON.stringify(Object.fromEntries(pairs))}`;
+  return pairs === '' ? undefined : `k:{${pairs}}`;
 }
 
 const roots = new WeakMap<Schema, Place>();

@@ -3,14 +3,15 @@
  * another type, and list items that can't be told apart (sigs.k8s.io/structured-merge-diff `typed`).
  */
 import { isRecord } from '@flotilla/base';
+import { collect, errorsToTell } from '../field-error.ts';
 import { type Schema, anything } from '../schema/schema.ts';
 import { pathText } from './field-set.ts';
 import { type Place, type Shape, keyElement, shapeOf } from './shape.ts';
 
 interface TypedError {
   /** The path of the error, such as `.spec.ports[port=1]`. */
-  readonly path: string;
-  readonly text: string;
+  readonly field: string;
+  readonly message: string;
 }
 
 export interface TypedOptions {
@@ -20,16 +21,19 @@ export interface TypedOptions {
 
 /** All errors as one text for a message; undefined when there are none. */
 export function typedProblem(place: Place, value: unknown, options: TypedOptions): string | undefined {
-  const texts = errorsOf(place, value, options).map(({ path, text }) => (path === '' ? text : `${path}: ${text}`));
+  const { told, remark } = errorsToTell(errorsOf(place, value, options));
+  const texts = [...told.map(({ field, message }) => (field === '' ? message : `${field}: ${message}`)), ...remark];
   return texts.length < 2 ? texts[0] : ['errors:', ...texts.map((text) => `  ${text}`)].join('\n');
 }
 
-function wrong(text: string): readonly TypedError[] {
-  return [{ path: '', text }];
+function wrong(message: string): readonly TypedError[] {
+  return [{ field: '', message }];
 }
 
 function below(element: string, errors: readonly TypedError[]): readonly TypedError[] {
-  return errors.map(({ path, text }) => ({ path: pathText([element]) + path, text }));
+  if (errors.length === 0) return errors;
+  const path = pathText([element]);
+  return errors.map(({ field, message }) => ({ field: path + field, message }));
 }
 
 function errorsOf(place: Place, value: unknown, options: TypedOptions): readonly TypedError[] {
@@ -40,8 +44,8 @@ function errorsOf(place: Place, value: unknown, options: TypedOptions): readonly
       return isRecord(value) ? fieldErrors(schema, value, options) : wrong(`expected map, got ${shown(value)}`);
     case 'map':
       if (!isRecord(value)) return wrong(`expected map, got ${shown(value)}`);
-      return Object.entries(value).flatMap(([key, inner]) =>
-        below(`f:${key}`, errorsOf({ schema: schema.values, merging: schema.merging ?? {} }, inner, options)),
+      return collect(Object.keys(value), (key) =>
+        below(`f:${key}`, errorsOf({ schema: schema.values, merging: schema.merging ?? {} }, value[key], options)),
       );
     case 'list':
       return Array.isArray(value) ? itemErrors(place, value, options) : wrong(`expected list, got ${shown(value)}`);
@@ -55,9 +59,9 @@ function fieldErrors(
   value: Readonly<Record<string, unknown>>,
   options: TypedOptions,
 ): readonly TypedError[] {
-  return Object.entries(value).flatMap(([key, inner]) => {
+  return collect(Object.keys(value), (key) => {
     const field = Object.hasOwn(fields, key) ? fields[key] : others && { schema: others, merging: {} };
-    return below(`f:${key}`, field ? errorsOf(field, inner, options) : wrong('field not declared in schema'));
+    return below(`f:${key}`, field ? errorsOf(field, value[key], options) : wrong('field not declared in schema'));
   });
 }
 
@@ -67,17 +71,21 @@ function itemErrors(place: Place, items: readonly unknown[], options: TypedOptio
   const { schema } = place;
   const item = schema.type === 'list' ? { schema: schema.items, merging: schema.merging ?? {} } : place;
   const known = new Set<string>();
-  const errors: TypedError[] = [];
-  for (const [index, value] of items.entries()) {
+  let hasEnded = false;
+  return collect(items, (value, index) => {
+    if (hasEnded) return [];
     const element = elementOf(shape, value, index);
-    if ('problem' in element) return [...errors, ...wrong(`element ${index}: ${element.problem}`)];
+    if ('problem' in element) {
+      hasEnded = true;
+      return wrong(`element ${index}: ${element.problem}`);
+    }
     const { key } = element;
-    if (known.has(key) && !options.allowDuplicates)
-      errors.push(...wrong(`duplicate entries for key ${pathText([key])}`));
+    const errors = below(key, errorsOf(item, value, options));
+    if (options.allowDuplicates || shape.type === 'leaf') return errors;
+    if (known.has(key)) return [...wrong(`duplicate entries for key ${pathText([key])}`), ...errors];
     known.add(key);
-    errors.push(...below(key, errorsOf(item, value, options)));
-  }
-  return errors;
+    return errors;
+  });
 }
 
 function elementOf(

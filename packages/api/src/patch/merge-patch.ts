@@ -5,6 +5,7 @@ import { isRecord } from '@flotilla/base';
 export function applyMergePatch(target: unknown, patch: unknown): unknown {
   if (Array.isArray(patch)) return patch.map((item) => applyMergePatch(undefined, item));
   if (!isRecord(patch)) return patch;
+  if (!isRecord(target) && Object.keys(patch).length === 0) return patch;
   const merged = new Map(isRecord(target) ? Object.entries(target) : []);
   for (const [key, value] of Object.entries(patch)) {
     if (value === null) merged.delete(key);

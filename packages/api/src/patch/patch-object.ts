@@ -8,9 +8,10 @@ import type { Decoded } from '../schema/decode.ts';
 import { duplicateKeys } from '../schema/duplicate-keys.ts';
 import { inGoForm } from '../go-form.ts';
 import { ApiError, badRequest, invalidObject, unsupportedMediaType } from '../status.ts';
+import { type Steps, atOnce } from '../steps.ts';
 import { applyJsonPatch } from './json-patch.ts';
 import { applyMergePatch } from './merge-patch.ts';
-import { applyStrategicMergePatch } from './strategic-merge-patch.ts';
+import { strategicMergeInSteps } from './strategic-merge-patch.ts';
 
 /** Server-side apply. The body is JSON here; the API server has already converted YAML. */
 export const applyPatchType = 'application/apply-patch+yaml';
@@ -49,17 +50,17 @@ function parsePatch(body: string): unknown {
   }
 }
 
-function patched<T extends KubeObject>(
+function* patched<T extends KubeObject>(
   { type, current }: PatchRequest<T>,
   patchType: MergeType,
   patch: unknown,
-): unknown {
+): Steps<unknown> {
   // Its paths may lead through the empty structs that kube-apiserver has, as in `add /spec/containers/0/resources/limits`.
   if (patchType === 'application/json-patch+json')
     return applyJsonPatch(type.codec.isCompiled ? inGoForm(type.model, current) : current, patch);
   if (!isRecord(patch)) throw badRequest('error decoding patch: json: cannot unmarshal the patch into an object');
   if (patchType === 'application/merge-patch+json') return applyMergePatch(current, patch);
-  return applyStrategicMergePatch(type.model, current, patch);
+  return yield* strategicMergeInSteps(type.model, current, patch);
 }
 
 /** A patch that can't be applied is answered as an invalid field named `patch`, as kube-apiserver does. */
@@ -71,13 +72,20 @@ function invalidPatch<T>({ type, body }: PatchRequest<T>, detail: string): ApiEr
 
 /** Applies a patch and decodes the result. `fieldValidation` decides how unknown fields are handled. */
 export function patchObject<T extends KubeObject>(request: PatchRequest<T>): Decoded<T> {
+  return atOnce(patchInSteps(request));
+}
+
+/** Does the same as `patchObject`, and yields between its steps. */
+export function* patchInSteps<T extends KubeObject>(request: PatchRequest<T>): Steps<Decoded<T>> {
   const { type, body, contentType, fieldValidation } = request;
   const mediaType = contentType.split(';')[0]?.trim() ?? '';
   const accepted = patchTypesOf(type);
   if (!isMergeType(mediaType) || !accepted.includes(mediaType)) throw unsupportedMediaType(accepted);
   const patch = parsePatch(body);
   request.screen?.(patch);
-  const value = patched(request, mediaType, patch);
+  yield;
+  const value = yield* patched(request, mediaType, patch);
+  yield;
   const { object, strictProblems: unknown } = decodePatched(request, value);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };
   const duplicates = duplicateKeys(body).map((path) => `duplicate field ${JSON.stringify(path)}`);

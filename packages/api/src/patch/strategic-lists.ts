@@ -1,6 +1,7 @@
 /** How strategic merge patch merges lists: of objects, told apart by a key, and of scalars, as sets. */
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { badRequest } from '../status.ts';
+import type { Steps } from '../steps.ts';
 
 /** Items of one list in a patch that may have the same key. Two are usual: a port number for TCP and for UDP. */
 const repeatsMax = 100;
@@ -10,7 +11,7 @@ interface ObjectListPatch {
   readonly mergeKey: string;
   /** The wished order, as objects that hold the merge key. */
   readonly order: readonly unknown[];
-  merge(old: JsonObject, change: JsonObject): JsonObject;
+  merge(old: JsonObject, change: JsonObject): Steps<JsonObject>;
   fresh(item: JsonObject): unknown;
 }
 
@@ -60,7 +61,7 @@ function checkOrder(keys: readonly unknown[], order: readonly unknown[]): void {
 const deletedItem = Symbol('deleted');
 
 /** Deletions come first, wherever they stand. `{$patch: replace}` makes the other items the whole list. */
-export function mergeObjectLists(target: readonly unknown[], patch: ObjectListPatch): readonly unknown[] {
+export function* mergeObjectLists(target: readonly unknown[], patch: ObjectListPatch): Steps<readonly unknown[]> {
   const { items, mergeKey } = patch;
   const changes = items.filter((item) => !isMarked(item)) as JsonObject[];
   if (items.some((item) => says(item, 'replace'))) return changes.map(patch.fresh);
@@ -78,8 +79,10 @@ export function mergeObjectLists(target: readonly unknown[], patch: ObjectListPa
     const key = mergeKeyOf(item);
     const [at] = places.get(key) ?? [];
     if (at === undefined) places.set(key, [merged.push(patch.fresh(item)) - 1]);
-    else merged[at] = patch.merge(merged[at] as JsonObject, item);
+    else merged[at] = yield* patch.merge(merged[at] as JsonObject, item);
   }
+  // A patch may merge into the same long list many times.
+  yield;
   const left = merged.filter((item) => item !== deletedItem);
   const order = patch.order.map((item) => keyOf(item, mergeKey));
   checkOrder(changes.map(mergeKeyOf), order);

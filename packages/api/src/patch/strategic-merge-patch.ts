@@ -13,9 +13,12 @@
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { entryOf } from '../object-rules.ts';
 import { badRequest } from '../status.ts';
+import { type Steps, atOnce } from '../steps.ts';
 import type { Field, Model, Schema } from '../schema/schema.ts';
 import { isMarked, mergeObjectLists, mergeScalarLists } from './strategic-lists.ts';
 
+/** A map with more keys is a step of its own: a patch may merge into it many times. */
+const manyKeys = 1_000;
 const patchDirective = '$patch';
 const retainKeysDirective = '$retainKeys';
 const setOrderPrefix = '$setElementOrder/';
@@ -80,13 +83,13 @@ function retained(target: JsonObject, patch: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(target).filter(([key]) => keep.has(key)));
 }
 
-function mergeList(
+function* mergeList(
   target: readonly unknown[],
   patch: JsonObject,
   { key, field }: { readonly key: string; readonly field: Field | undefined },
-): unknown {
+): Steps<unknown> {
   const given = patch[key];
-  const items = Array.isArray(given) ? given : [];
+  const items: readonly unknown[] = Array.isArray(given) ? given : [];
   const { patchStrategy = '', patchMergeKey } = field?.merging ?? {};
   const deleted = listDirective(patch, `${deleteItemsPrefix}${key}`) ?? [];
   if (!patchStrategy.includes('merge')) {
@@ -97,7 +100,7 @@ function mergeList(
   if (patchMergeKey === undefined)
     return mergeScalarLists(target, { items: given === undefined ? undefined : items, deleted, order });
   const itemSchema = field?.schema.type === 'list' ? field.schema.items : undefined;
-  return mergeObjectLists(target, {
+  return yield* mergeObjectLists(target, {
     items,
     order: order ?? items.filter((item) => !isMarked(item)),
     mergeKey: patchMergeKey,
@@ -116,34 +119,43 @@ function patchedKeys(patch: JsonObject): Set<string> {
   return new Set(keys);
 }
 
-function mergeKey(
+function* mergeKey(
   schema: Schema | undefined,
   { old, patch, key }: { readonly old: unknown; readonly patch: JsonObject; readonly key: string },
-): unknown {
+): Steps<unknown> {
   const value = patch[key];
   const field = entryOf(fieldsOf(schema), key);
-  if (Array.isArray(old) && (Array.isArray(value) || value === undefined)) return mergeList(old, patch, { key, field });
+  if (Array.isArray(old) && (Array.isArray(value) || value === undefined))
+    return yield* mergeList(old, patch, { key, field });
   if (value === undefined) return old;
   if (isRecord(old) && isRecord(value))
-    return field?.merging.patchStrategy === 'replace' ? value : mergeObject(schemaOfKey(schema, key), old, value);
+    return field?.merging.patchStrategy === 'replace'
+      ? value
+      : yield* mergeObject(schemaOfKey(schema, key), old, value);
   return isMarked(value) ? undefined : withoutDirectives(withoutMarked(value));
 }
 
-function mergeObject(schema: Schema | undefined, target: JsonObject, patch: JsonObject): JsonObject {
+function* mergeObject(schema: Schema | undefined, target: JsonObject, patch: JsonObject): Steps<JsonObject> {
   const directive = patch[patchDirective];
   if (directive === 'delete') return {};
   if (directive === 'replace') return withoutDirectives(patch) as JsonObject;
   if (directive !== undefined) throw badRequest(`Unknown patch type found: ${JSON.stringify(directive)}`);
   const merged = new Map(Object.entries(retained(target, patch)));
   for (const key of patchedKeys(patch)) {
-    const value = patch[key] === null ? undefined : mergeKey(schema, { old: merged.get(key), patch, key });
+    const value = patch[key] === null ? undefined : yield* mergeKey(schema, { old: merged.get(key), patch, key });
     if (value === undefined) merged.delete(key);
     else merged.set(key, value);
   }
+  if (merged.size > manyKeys) yield;
   return Object.fromEntries(merged);
 }
 
 /** Returns the patched JSON without mutating `target`. Throws BadRequest on invalid directives. */
 export function applyStrategicMergePatch(model: Model, target: unknown, patch: JsonObject): JsonObject {
+  return atOnce(strategicMergeInSteps(model, target, patch));
+}
+
+/** Does the same as `applyStrategicMergePatch`, and yields between its steps. */
+export function strategicMergeInSteps(model: Model, target: unknown, patch: JsonObject): Steps<JsonObject> {
   return mergeObject(model, isRecord(target) ? target : {}, patch);
 }

@@ -4,22 +4,31 @@
  * the keys.
  */
 import type { LabelSelectorRequirement, Pod, PodAffinity, PodAffinityTerm, StringMap } from '../object.ts';
-import { deepEqual } from '../object-rules.ts';
+import { entryOf } from '../object-rules.ts';
 
 type WithKeys = Pick<PodAffinityTerm, 'labelSelector' | 'matchLabelKeys' | 'mismatchLabelKeys'>;
+
+/** A longer value is no valid label, so its pod is rejected anyway. A copy for each key could make that pod huge. */
+const copiedMaxLength = 253;
 
 /** This runs twice for a new pod, before and after admission, so existing values are not added again. */
 function withOwnValues<T extends WithKeys>(term: T, labels: StringMap): T {
   const { labelSelector, matchLabelKeys = [], mismatchLabelKeys = [] } = term;
   if (!labelSelector || matchLabelKeys.length + mismatchLabelKeys.length === 0) return term;
-  const requirements = (keys: readonly string[], operator: string): readonly LabelSelectorRequirement[] =>
-    keys.flatMap((key) => {
-      const value = labels[key];
-      return value === undefined ? [] : [{ key, operator, values: [value] }];
-    });
   const { matchExpressions = [] } = labelSelector;
-  const own = [...requirements(matchLabelKeys, 'In'), ...requirements(mismatchLabelKeys, 'NotIn')];
-  const added = own.filter((requirement) => !matchExpressions.some((present) => deepEqual(present, requirement)));
+  const lacking = (keys: readonly string[], operator: string): readonly LabelSelectorRequirement[] => {
+    const present = new Set<string>();
+    for (const { key, operator: its, values } of matchExpressions) {
+      if (its === operator && values?.length === 1 && values[0] === entryOf(labels, key)) present.add(key);
+    }
+    return keys.flatMap((key) => {
+      const value = entryOf(labels, key);
+      return value === undefined || value.length > copiedMaxLength || present.has(key)
+        ? []
+        : { key, operator, values: [value] };
+    });
+  };
+  const added = lacking(matchLabelKeys, 'In').concat(lacking(mismatchLabelKeys, 'NotIn'));
   if (added.length === 0) return term;
   return { ...term, labelSelector: { ...labelSelector, matchExpressions: [...matchExpressions, ...added] } };
 }

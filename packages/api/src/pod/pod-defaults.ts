@@ -112,7 +112,7 @@ function defaultContainer(container: Container): Container {
   return {
     ...withDefaults(
       {
-        imagePullPolicy: pullPolicy(image),
+        imagePullPolicy: container.imagePullPolicy ?? pullPolicy(image),
         terminationMessagePath: '/dev/termination-log',
         terminationMessagePolicy: 'File',
       },

@@ -1,6 +1,6 @@
 /** The deprecated annotations that name seccomp and AppArmor profiles. They must agree with the fields that replaced them. */
 import { type FieldError, collect, forbidden, invalid, quoted } from '../field-error.ts';
-import type { AppArmorProfile, Container, Pod, PodTemplateSpec } from '../object.ts';
+import type { AppArmorProfile, Container, Pod, PodTemplateSpec, StringMap } from '../object.ts';
 import { deepEqual } from '../object-rules.ts';
 import { relativePathErrors } from '../validation/paths.ts';
 import { allContainers } from './context.ts';
@@ -12,6 +12,13 @@ const localPrefix = 'localhost/';
 
 /** Both kinds of profile have this shape. */
 type Profile = AppArmorProfile;
+
+/** Few pods have such an annotation, and the others need no lookup for each of their containers. */
+function namesProfiles(annotations: StringMap | undefined): annotations is StringMap {
+  return Object.keys(annotations ?? {}).some(
+    (key) => key === seccompOfPod || key.startsWith(seccompPrefix) || key.startsWith(appArmorPrefix),
+  );
+}
 
 /** The field that says the same as an AppArmor annotation; undefined if there is none. */
 function appArmorProfileOf(text: string): Profile | undefined {
@@ -27,8 +34,9 @@ function seccompProfileOf(text: string): Profile | undefined {
 
 /** @param path of the annotations. */
 export function profileAnnotationErrors({ metadata, spec }: PodTemplateSpec, path: string): readonly FieldError[] {
+  if (!namesProfiles(metadata?.annotations)) return [];
   const names = new Set(allContainers(spec, '').map(([{ name }]) => name));
-  return collect(Object.entries(metadata?.annotations ?? {}), ([key, text]) => {
+  return collect(Object.entries(metadata.annotations), ([key, text]) => {
     if (key === seccompOfPod || key.startsWith(seccompPrefix)) {
       const profile = seccompProfileOf(text);
       if (!profile) return [invalid(`${path}.${key}`, text, 'must be a valid seccomp profile')];
@@ -47,7 +55,7 @@ export function profileAnnotationErrors({ metadata, spec }: PodTemplateSpec, pat
 /** Errors of fields that contradict an annotation. @param path of the spec. */
 export function profileMismatchErrors({ metadata, spec }: PodTemplateSpec, path: string): readonly FieldError[] {
   const { annotations } = metadata ?? {};
-  if (!annotations) return [];
+  if (!namesProfiles(annotations)) return [];
   const mismatch = (key: string, profile: Profile | undefined, holderPath: string): readonly FieldError[] => {
     const text = annotations[key];
     if (text === undefined || !profile) return [];
@@ -74,7 +82,7 @@ export function profileMismatchErrors({ metadata, spec }: PodTemplateSpec, path:
 export function withAppArmorFields(pod: Pod): Pod {
   const { metadata, spec } = pod;
   const { annotations } = metadata;
-  if (!annotations || spec.os?.name === 'windows') return pod;
+  if (!namesProfiles(annotations) || spec.os?.name === 'windows') return pod;
   const withField = (container: Container): Container => {
     const { name, securityContext } = container;
     const profile = appArmorProfileOf(annotations[appArmorPrefix + name] ?? '');
@@ -94,7 +102,7 @@ export function withAppArmorFields(pod: Pod): Pod {
 /** @param path of the annotations. */
 export function profileAnnotationWarnings({ metadata, spec }: PodTemplateSpec, path: string): readonly string[] {
   const { annotations } = metadata ?? {};
-  if (!annotations) return [];
+  if (!namesProfiles(annotations)) return [];
   const warned = (key: string, isReplaced: boolean, advice: string): readonly string[] =>
     isReplaced || annotations[key] === undefined ? [] : [`${path}[${key}]: ${advice}`];
   const useSeccomp = 'non-functional in v1.27+; use the "seccompProfile" field instead';

@@ -1,20 +1,27 @@
 /** The resources that the containers of a pod request together, or are limited to. */
 import { type Amounts, amountsOf, combined, larger, resourceListOf, sumOf } from '../amounts.ts';
+import { type Quantity, addQuantities, parseQuantity } from '../units/quantity.ts';
 import type { Container, PodSpec, ResourceList } from '../object.ts';
 
 type Side = 'requests' | 'limits';
 
 /** Containers run side by side, so their amounts add up. An init container runs beside the sidecars that were started before it. */
 function ofContainers({ containers, initContainers = [] }: PodSpec, side: Side): Amounts {
-  const ofOne = ({ resources }: Container): Amounts => amountsOf(resources?.[side]);
-  let running: Amounts = new Map();
-  let peak: Amounts = new Map();
+  const running = new Map<string, Quantity>();
+  const peak = new Map<string, Quantity>();
+  // A container changes only the sums of its own resources. The others are not visited, because each container may name another one.
+  const sumsWith = ({ resources }: Container): readonly (readonly [string, Quantity])[] =>
+    Object.entries(resources?.[side] ?? {}).map(([name, text]) => {
+      const [before, amount] = [running.get(name), parseQuantity(text)];
+      return [name, before ? addQuantities(before, amount) : amount];
+    });
   for (const container of initContainers) {
-    const withIt = sumOf(running, ofOne(container));
-    if (container.restartPolicy === 'Always') running = withIt;
-    peak = combined(peak, withIt, larger);
+    for (const [name, sum] of sumsWith(container)) {
+      if (container.restartPolicy === 'Always') running.set(name, sum);
+      peak.set(name, larger(peak.get(name) ?? sum, sum));
+    }
   }
-  for (const container of containers) running = sumOf(running, ofOne(container));
+  for (const container of containers) for (const [name, sum] of sumsWith(container)) running.set(name, sum);
   return combined(running, peak, larger);
 }
 

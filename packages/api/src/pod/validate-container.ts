@@ -1,6 +1,6 @@
 /** Validation of containers: main, init and ephemeral ones. */
 import type { Container, ContainerPort, EphemeralContainer, PodSpec } from '../object.ts';
-import { duplicate, forbidden, invalid, missing, notFound, type FieldError } from '../field-error.ts';
+import { type FieldError, collect, duplicate, forbidden, invalid, missing, notFound } from '../field-error.ts';
 import { each, formatted, oneOf, optionalFormatted, repeated } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { dnsLabelProblems, portNameProblems, portNumberProblems } from '../validation/names.ts';
@@ -55,7 +55,7 @@ function resizeErrors(
   podRestartPolicy: string | undefined,
 ): readonly FieldError[] {
   const again = repeated(resizePolicy, ({ resourceName }) => resourceName);
-  return resizePolicy.flatMap(({ resourceName, restartPolicy }, index) => [
+  return collect(resizePolicy, ({ resourceName, restartPolicy }, index) => [
     ...(again.has(index) ? [duplicate(`${path}[${index}]`, resourceName)] : []),
     ...oneOf(path, resourceName, ['cpu', 'memory']),
     ...oneOf(path, restartPolicy, ['NotRequired', 'RestartContainer']),

@@ -81,6 +81,7 @@ function validateDevices(
   path: string,
   { volumes }: PodContext,
 ): readonly FieldError[] {
+  if (!volumeDevices) return [];
   const sameName = repeated(volumeDevices, ({ name }) => name);
   const mountNames = new Set(volumeMounts.map(({ name }) => name));
   const mountPaths = new Set(volumeMounts.map(({ mountPath }) => mountPath));
@@ -101,6 +102,7 @@ function validateDevices(
 }
 
 export function validateVolumeUse(container: Container, path: string, context: PodContext): readonly FieldError[] {
+  if (!container.volumeMounts && !container.volumeDevices) return [];
   return [
     ...validateMounts(container, `${path}.volumeMounts`, context),
     ...validateDevices(container, `${path}.volumeDevices`, context),

@@ -72,7 +72,7 @@ function userErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
 /** The health of devices is reported for the resources and claims that the container has. */
 function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   const listErrors = (list: 'containerStatuses' | 'initContainerStatuses', containers: readonly Container[] = []) => {
-    const byName = new Map(containers.map((one) => [one.name, one]));
+    const byName = new Map(containers.map((one) => [one.name, reportableResources(one)]));
     return each(status[list], `status.${list}`, ({ name, allocatedResourcesStatus }, path) =>
       each(allocatedResourcesStatus, `${path}.allocatedResourcesStatus`, (allocated, at) =>
         allocatedErrors(allocated, at, byName.get(name)),
@@ -90,18 +90,25 @@ function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   ];
 }
 
-function allocatedErrors({ name, resources }: ResourceStatus, path: string, container: Container | undefined) {
-  const { requests, claims = [] } = container?.resources ?? {};
+/** The names under which the health of a container's resources and claims may be reported. */
+function reportableResources({ resources }: Container): ReadonlySet<string> {
+  const claims = (resources?.claims ?? []).map(({ name, request }) => `claim:${name}${request ? `/${request}` : ''}`);
+  return new Set([...Object.keys(resources?.requests ?? {}), ...claims]);
+}
+
+/** @param reportable undefined for the status of an unknown container. */
+function allocatedErrors(
+  { name, resources }: ResourceStatus,
+  path: string,
+  reportable: ReadonlySet<string> | undefined,
+) {
   const isClaim = name.startsWith('claim:');
-  const isKnown = isClaim
-    ? claims.some(({ name: claim, request }) => name === `claim:${claim}${request ? `/${request}` : ''}`)
-    : entryOf(requests, name) !== undefined;
   const wanted = isClaim
     ? "claims in a format 'claim:<claimName>/<request>' or 'claim:<claimName>' if request is empty"
     : 'requests';
   const again = repeated(resources, ({ resourceID }) => `id ${resourceID}`);
   return [
-    ...(container && !isKnown
+    ...(reportable && !reportable.has(name)
       ? [invalid(`${path}.name`, name, `must match one of the container's resource ${wanted}`)]
       : []),
     ...each(resources, `${path}.resources`, ({ health = '', resourceID }, at, index) => [

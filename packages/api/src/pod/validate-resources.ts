@@ -64,19 +64,21 @@ function claimErrors(
   claimNames: ReadonlySet<string>,
 ): readonly FieldError[] {
   const seen = new Set<string>();
-  const known = claimNames.size === 0 ? ' which is empty' : `: ${[...claimNames].toSorted().join(', ')}`;
+  const namedWithRequest = new Set<string>();
+  const known = (): string =>
+    claimNames.size === 0 ? ' which is empty' : `: ${[...claimNames].toSorted().join(', ')}`;
   return each(claims, path, ({ name, request = '' }, at) => {
     if (name === '') return [missing(at)];
     const key = request === '' ? name : `${name}/${request}`;
-    const isTaken =
-      seen.has(name) || seen.has(key) || (request === '' && [...seen].some((other) => other.startsWith(`${name}/`)));
+    const isTaken = seen.has(name) || seen.has(key) || (request === '' && namedWithRequest.has(name));
     seen.add(key);
+    if (request !== '') namedWithRequest.add(name);
     return [
       ...optionalFormatted(`${at}.request`, request, dnsLabelProblems),
       ...(isTaken ? [duplicate(at, seen.has(name) ? name : key)] : []),
       ...(claimNames.has(name)
         ? []
-        : [notFound(at, name, `must be one of the names in pod.spec.resourceClaims${known}`)]),
+        : [notFound(at, name, `must be one of the names in pod.spec.resourceClaims${known()}`)]),
     ];
   });
 }
@@ -97,7 +99,7 @@ function requirementErrors(
   return [
     ...listErrors(limits, `${path}.limits`),
     ...listErrors(requests, `${path}.requests`),
-    ...Object.entries(requests).flatMap(([name, request]) =>
+    ...collect(Object.entries(requests), ([name, request]) =>
       requestErrors(name, request, { limit: entryOf(limits, name), path }),
     ),
     ...(onlyPages ? [forbidden(path, 'HugePages require cpu or memory')] : []),
@@ -109,7 +111,7 @@ export function validateResources(
   path: string,
   claimNames: ReadonlySet<string>,
 ): readonly FieldError[] {
-  if (!resources) return [];
+  if (!resources?.limits && !resources?.requests && !resources?.claims) return [];
   return [
     ...requirementErrors(resources, path, containerResourceErrors),
     ...claimErrors(resources.claims, `${path}.claims`, claimNames),
@@ -134,7 +136,7 @@ export function validatePodResources(
   if (os?.name === 'windows') return [forbidden(path, 'may not be set for a windows pod')];
   const { limits = {}, requests = {}, claims } = resources;
   const together = totalRequests(spec);
-  const tooLittle = Object.entries(requests).flatMap(([name, request]) => {
+  const tooLittle = collect(Object.entries(requests), ([name, request]) => {
     const sum = entryOf(together, name) ?? '0';
     const detail = `must be greater than or equal to aggregate container requests of ${sum}`;
     return compare(sum, request) > 0 ? [invalid(`${path}.requests[${name}]`, request, detail)] : [];
@@ -145,7 +147,7 @@ export function validatePodResources(
     const detail = `must be greater than or equal to aggregate container limits of ${sum}`;
     return [invalid(`${path}.limits[${name}]`, limit, detail)];
   });
-  const above = containers.flatMap((container, index) =>
+  const above = collect(containers, (container, index) =>
     Object.entries(container.resources?.limits ?? {}).flatMap(([name, limit]) => {
       const ofPod = entryOf(limits, name);
       if (ofPod === undefined || compare(limit, ofPod) <= 0) return [];

@@ -12,7 +12,7 @@ import type {
   Toleration,
   TopologySpreadConstraint,
 } from '../object.ts';
-import { duplicate, forbidden, invalid, notSupported, missing, type FieldError } from '../field-error.ts';
+import { type FieldError, collect, duplicate, forbidden, invalid, missing, notSupported } from '../field-error.ts';
 import { each, knownValue, notEmpty, positive, repeated } from '../validation/checks.ts';
 import { validateLabelSelector } from '../validation/label-selector.ts';
 import { invalidAll } from '../validation/metadata.ts';
@@ -156,7 +156,8 @@ function labelKeyErrors(
       ? [forbidden(field, 'must not be specified when labelSelector is not set')]
       : each(keys, field, (key, at) => invalidAll(at, key, qualifiedNameProblems(key)));
   const { matchLabels = {}, matchExpressions = [] } = labelSelector ?? {};
-  const selected = [...Object.keys(matchLabels), ...matchExpressions.map(({ key }) => key)];
+  const selected =
+    matchLabelKeys.length === 0 ? [] : [...Object.keys(matchLabels), ...matchExpressions.map(({ key }) => key)];
   const again = repeated(selected, (key) => key);
   const twice = new Set(selected.filter((_, index) => again.has(index)));
   const mismatching = new Set(mismatchLabelKeys);
@@ -178,7 +179,7 @@ function validatePodTerm(term: PodAffinityTerm, path: string): readonly FieldErr
   return [
     ...validateLabelSelector(labelSelector, `${path}.labelSelector`),
     ...validateLabelSelector(namespaceSelector, `${path}.namespaceSelector`),
-    ...namespaces.flatMap((name) => invalidAll(`${path}.namespace`, name, dnsLabelProblems(name))),
+    ...collect(namespaces, (name) => invalidAll(`${path}.namespace`, name, dnsLabelProblems(name))),
     ...labelKeyErrors(term, path),
     ...notEmpty(keyField, topologyKey, 'can not be empty'),
     ...invalidAll(keyField, topologyKey, qualifiedNameProblems(topologyKey)),

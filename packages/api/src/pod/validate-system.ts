@@ -149,6 +149,8 @@ function hostProcessErrors(spec: PodSpec, path: string): readonly FieldError[] {
 }
 
 export function validateWindowsOptions(spec: PodSpec, path: string): readonly FieldError[] {
+  const holders = [[spec], spec.initContainers, spec.containers, spec.ephemeralContainers];
+  if (!holders.some((list) => list?.some(({ securityContext }) => securityContext?.windowsOptions))) return [];
   return [
     ...optionErrors(spec.securityContext?.windowsOptions, path),
     ...collect(allContainers(spec, path), ([{ securityContext }, at]) =>

@@ -12,7 +12,7 @@ import type {
   VolumeProjection,
   VolumeSource,
 } from '../object.ts';
-import { duplicate, forbidden, invalid, missing, type FieldError } from '../field-error.ts';
+import { type FieldError, collect, duplicate, forbidden, invalid, missing } from '../field-error.ts';
 import { parseQuantity } from '../units/quantity.ts';
 import {
   each,
@@ -78,7 +78,7 @@ function fieldFileErrors(
 }
 
 function fieldVolumeErrors({ items = [], defaultMode }: DownwardAPIVolumeSource, path: string): readonly FieldError[] {
-  return [...modeErrors(`${path}.defaultMode`, defaultMode), ...items.flatMap((file) => fieldFileErrors(file, path))];
+  return [...modeErrors(`${path}.defaultMode`, defaultMode), ...collect(items, (file) => fieldFileErrors(file, path))];
 }
 
 function tokenErrors(
@@ -100,7 +100,7 @@ function projectionErrors(projection: VolumeProjection, path: string, volumePath
     ...(configMap
       ? [...notEmpty(`${path}.configMap.name`, configMap.name), ...itemErrors(configMap, `${path}.configMap`)]
       : []),
-    ...(downwardAPI?.items ?? []).flatMap((file) => fieldFileErrors(file, `${path}.downwardAPI`)),
+    ...collect(downwardAPI?.items ?? [], (file) => fieldFileErrors(file, `${path}.downwardAPI`)),
     ...(serviceAccountToken ? tokenErrors(serviceAccountToken, `${path}.serviceAccountToken`, volumePath) : []),
     ...(count > 1 ? [forbidden(path, 'may not specify more than 1 volume type per source')] : []),
   ];
@@ -121,7 +121,7 @@ function projectedErrors({ sources, defaultMode }: ProjectedVolumeSource, path: 
   return [
     ...modeErrors(`${path}.defaultMode`, defaultMode),
     ...each(sources, `${path}.sources`, (source, at) => projectionErrors(source, at, path)),
-    ...files.flatMap(([, shown], index) =>
+    ...collect(files, ([, shown], index) =>
       again.has(index) ? [invalid(path, shown, 'conflicting duplicate paths')] : [],
     ),
   ];
@@ -206,7 +206,10 @@ export function checkVolumes(
   pod: ObjectMeta | undefined,
 ): CheckedVolumes {
   const usable = new Map<string, Volume>();
-  const ownClaims = new Set(volumes?.flatMap(({ name, ephemeral }) => (ephemeral ? `${pod?.name ?? ''}-${name}` : [])));
+  const ephemeralNames = new Set(volumes?.filter(({ ephemeral }) => ephemeral).map(({ name }) => name));
+  const prefix = `${pod?.name ?? ''}-`;
+  const isOwnClaim = (name: string): boolean =>
+    name.startsWith(prefix) && ephemeralNames.has(name.slice(prefix.length));
   const errors = each(volumes, path, (volume, at) => {
     const { name, persistentVolumeClaim: claim } = volume;
     const own = [
@@ -217,7 +220,7 @@ export function checkVolumes(
       ...(usable.has(name) ? [duplicate(`${at}.name`, name)] : []),
     ];
     if (own.length === 0) usable.set(name, volume);
-    if (!pod || !claim || !ownClaims.has(claim.claimName)) return own;
+    if (!pod || !claim || !isOwnClaim(claim.claimName)) return own;
     const detail = 'must not reference a PVC that gets created for an ephemeral volume';
     return [...own, invalid(`${at}.persistentVolumeClaim.claimName`, claim.claimName, detail)];
   });

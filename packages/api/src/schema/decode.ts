@@ -80,8 +80,19 @@ function decodeValue(schema: Schema, value: unknown, walk: Walk): unknown {
 }
 
 function decodeList(schema: Schema, list: readonly unknown[], walk: Walk): unknown {
-  const items = list.map((item, index) => decodeItem(schema, item, { step: index, walk }));
+  // Empty structs are the shortest items, so a body can have the most of them. They share one result.
+  let empty: unknown;
+  const items = list.map((item, index) => {
+    if (schema.type !== 'model' || !isEmptyStruct(item)) return decodeItem(schema, item, { step: index, walk });
+    return (empty ??= decodeItem(schema, item, { step: index, walk }));
+  });
   return items.every((item, index) => item === list[index]) ? list : items;
+}
+
+function isEmptyStruct(value: unknown): boolean {
+  if (!isRecord(value)) return value === null;
+  for (const _ in value) return false;
+  return true;
 }
 
 function decodeMap(schema: Schema, map: Readonly<Record<string, unknown>>, walk: Walk): unknown {

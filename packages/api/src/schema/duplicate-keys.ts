@@ -39,6 +39,11 @@ export function duplicateKeys(json: string): readonly string[] {
     switch (text) {
       case '{':
       case '[':
+        // An empty object has no keys, and a body can have a million of them.
+        if (json[at + 1] === '}') {
+          at++;
+          break;
+        }
         frames.push({ path: pathOf(frame), keys: text === '{' ? new Set() : undefined, index: 0, key: '' });
         expectKey = text === '{';
         break;

@@ -137,11 +137,14 @@ export function each<T, Told = FieldError>(
   return items ? collect(items, (item, index) => check(item, `${path}[${index}]`, index)) : [];
 }
 
+const noIndexes: ReadonlySet<number> = new Set();
+
 /** Values that an earlier item has already; empty ones don't count. */
 export function repeated<T>(items: readonly T[] | undefined, valueOf: (item: T) => string): ReadonlySet<number> {
+  if (items === undefined || items.length < 2) return noIndexes;
   const seen = new Set<string>();
   const again = new Set<number>();
-  (items ?? []).forEach((item, index) => {
+  items.forEach((item, index) => {
     const value = valueOf(item);
     if (value !== '' && seen.has(value)) again.add(index);
     seen.add(value);

@@ -81,7 +81,8 @@ export function finalizerErrors(field: string, name: string, ownField = field): 
 
 /** The warnings about finalizers that a write adds. */
 export function finalizerWarnings({ finalizers = [] }: ObjectMeta, old: ObjectMeta | undefined): readonly string[] {
-  const added = finalizers.filter((name) => old?.finalizers?.includes(name) !== true && !name.includes('/'));
+  const known = new Set(old?.finalizers);
+  const added = finalizers.filter((name) => !name.includes('/') && !known.has(name));
   const advice = 'to avoid accidental conflicts with other finalizer writers';
   return added
     .filter((name) => !ownFinalizers.includes(name))

@@ -84,10 +84,10 @@ function formatText({ pattern, text, examples }: Format): string {
 function checker(format: Format): (value: string) => readonly string[] {
   const whole = new RegExp(`^(?:${format.pattern})$`, 'u');
   const text = formatText(format);
-  return (value) => [
-    ...(value.length > format.maxLength ? [tooLongText(format.maxLength)] : []),
-    ...(whole.test(value) ? [] : [text]),
-  ];
+  return (value) => {
+    const problems = whole.test(value) ? [] : [text];
+    return value.length > format.maxLength ? [tooLongText(format.maxLength), ...problems] : problems;
+  };
 }
 
 export const dnsSubdomainProblems = checker(subdomain);
@@ -108,17 +108,19 @@ export const conditionReasonProblems = checker({
 });
 const partProblems = checker(qualifiedPart);
 const labelShape = checker(label);
+const subdomainShape = new RegExp(`^${subdomain.pattern}$`, 'u');
 const configKeyShape = checker(configKey);
 
 /** One part of a domain name. */
 export function dnsLabelProblems(value: string): readonly string[] {
-  const wrongShape = formatText(label);
-  const isLongerName = value.includes('.') && new RegExp(`^${subdomain.pattern}$`, 'u').test(value);
-  return labelShape(value).map((text) => (isLongerName && text === wrongShape ? 'must not contain dots' : text));
+  const problems = labelShape(value);
+  if (!value.includes('.') || !subdomainShape.test(value)) return problems;
+  return problems.map((text) => (text === formatText(label) ? 'must not contain dots' : text));
 }
 
 /** `name` or `example.com/name`, the form of label keys, finalizers and resource names. */
 export function qualifiedNameProblems(value: string): readonly string[] {
+  if (value !== '' && !value.includes('/')) return partProblems(value).map((text) => `name part ${text}`);
   const parts = value.split('/');
   if (parts.length > 2) {
     return [

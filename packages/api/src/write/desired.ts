@@ -1,15 +1,17 @@
 /** Computes the object that a request wants: the body itself, or the result of a patch or an applied configuration. */
 import { isRecord } from '@flotilla/base';
-import { applyConfiguration } from '../apply/managed-fields.ts';
+import { applyInSteps } from '../apply/managed-fields.ts';
 import { rootOf } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import { decodeBody, decodeObject } from '../decode-body.ts';
 import { forbidden, missing } from '../field-error.ts';
 import type { KubeObject } from '../object.ts';
 import { parseJson } from '../schema/parse-json.ts';
-import { patchObject } from '../patch/patch-object.ts';
+import { patchInSteps } from '../patch/patch-object.ts';
 import type { Decoded } from '../schema/decode.ts';
 import { badRequest, invalidObject, notFound } from '../status.ts';
+import { type Steps, noSteps } from '../steps.ts';
+import { checkManyEmptyItems } from './empty-items.ts';
 import { isApply, resetFieldsOf, writerOf } from './managed-fields-after.ts';
 import { addressed, checkManyLabels } from './metadata.ts';
 import type { WriteDependencies, WriteRequest } from './object-write.ts';
@@ -17,7 +19,7 @@ import type { ServedPart } from './served-part.ts';
 import { resourceOf } from './target.ts';
 
 /** Computes the wanted object, in the caller's version and at the place that its URL names. */
-export type Desired = (stored: KubeObject | undefined) => KubeObject;
+export type Desired = (stored: KubeObject | undefined) => Steps<KubeObject>;
 
 /** @throws ApiError for a body that can't be read; the result throws for one that does not fit what is stored. */
 export function desiredBy(request: WriteRequest, part: ServedPart, dependencies: WriteDependencies): Desired {
@@ -26,7 +28,7 @@ export function desiredBy(request: WriteRequest, part: ServedPart, dependencies:
   const { decoded, body, fieldValidation, target } = request;
   const object =
     decoded ?? addressed(named(accepted(decodeBody(part.type, body, fieldValidation), request), request), target);
-  return () => object;
+  return () => noSteps(object);
 }
 
 /** A shorter body can't have many labels. */
@@ -36,9 +38,10 @@ function desiredByPatch(request: WriteRequest, { type, view, draft = view }: Ser
   const { target, contentType, body, fieldValidation, force } = request;
   if (force) throw invalidOptions([forbidden('force', 'may not be specified for non-apply patch')]);
   const screen = body.length > largeBodyLength ? (patch: unknown): void => checkManyLabels(patch, target) : undefined;
-  return (stored) => {
+  return function* (stored) {
     if (!stored) throw notFound(resourceOf(target), target.name);
-    const patched = patchObject({ type, current: draft(stored), contentType, body, fieldValidation, screen });
+    const patched = yield* patchInSteps({ type, current: draft(stored), contentType, body, fieldValidation, screen });
+    yield;
     return addressed(named(accepted(patched, request), request), target);
   };
 }
@@ -52,9 +55,10 @@ function named(object: KubeObject, { operation, target }: WriteRequest): KubeObj
 /** Warns the caller about ignored fields. */
 function accepted<T extends KubeObject>(
   { object, strictProblems }: Decoded<T>,
-  { warn, target, body }: WriteRequest,
+  { warn, target, body, subresource }: WriteRequest,
 ): T {
   if (body.length > largeBodyLength) checkManyLabels(object, target);
+  if (subresource === '') checkManyEmptyItems(object, body, target);
   for (const problem of strictProblems) warn(problem);
   return object;
 }
@@ -85,19 +89,21 @@ function desiredByApply(
     // Kubernetes answers with 500, although the mistake is the client's.
     throw badRequest(`failed to create typed patch object (${what}): ${problem}`);
   }
+  if (request.subresource === '') checkManyEmptyItems(object, body, target);
   const writer = writerOf(request, clock.wallMs());
   const { kind } = target;
-  const apply = (live: KubeObject | undefined, wanted: unknown): KubeObject =>
-    applyConfiguration({ kind, live, writer, resetFields: resetFieldsOf(request) }, { fields: wanted, force });
-  const resultOn = (stored: KubeObject | undefined): KubeObject => {
-    if (!stored || !appliedFields) return apply(stored && view(stored), fields);
+  const apply = (live: KubeObject | undefined, wanted: unknown): Steps<KubeObject> =>
+    applyInSteps({ kind, live, writer, resetFields: resetFieldsOf(request) }, { fields: wanted, force });
+  function* resultOn(stored: KubeObject | undefined): Steps<KubeObject> {
+    if (!stored || !appliedFields) return yield* apply(stored && view(stored), fields);
     // Managers own fields of the whole object, so a Scale is applied there.
-    const whole = apply(kind.fromStored(stored), appliedFields(fields));
+    const whole = yield* apply(kind.fromStored(stored), appliedFields(fields));
     const part = draft(kind.resource.defaults(kind.toStored(whole)));
     return { ...part, metadata: { ...part.metadata, managedFields: whole.metadata.managedFields } };
-  };
-  return (stored) => {
-    const result = resultOn(stored);
+  }
+  return function* (stored) {
+    const result = yield* resultOn(stored);
+    yield;
     const decoded = (value: object): KubeObject => decodeObject(type, value).object;
     const completed = type.codec.complete?.(result);
     const { apiVersion, kind: name } = type;

@@ -1,11 +1,12 @@
 /** Computes the managers of fields after a write. */
-import { managersOfWrite, trackUpdate } from '../apply/managed-fields.ts';
+import { managersOfWrite, trackInSteps } from '../apply/managed-fields.ts';
 import type { Writer } from '../apply/managers.ts';
 import { rootOf } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import type { KubeObject, Scale } from '../object.ts';
 import { applyPatchType } from '../patch/patch-object.ts';
 import { ApiError } from '../status.ts';
+import type { Steps } from '../steps.ts';
 import { timestamp } from '../units/time.ts';
 import type { WriteRequest } from './object-write.ts';
 
@@ -36,7 +37,7 @@ export function resetFieldsOf({ target, subresource }: WriteRequest): readonly (
  * @param sent what the caller wants; that of an apply has its managers already.
  * @param object the whole object with it, as it is to be stored, with its defaults.
  */
-export function managedFieldsAfter(
+export function* managedFieldsAfter(
   request: WriteRequest,
   {
     stored,
@@ -49,7 +50,7 @@ export function managedFieldsAfter(
     readonly object: KubeObject;
     readonly nowMs: number;
   },
-): KubeObject['metadata']['managedFields'] {
+): Steps<KubeObject['metadata']['managedFields']> {
   if (isApply(request)) return sent.metadata.managedFields;
   const { kind } = request.target;
   const live = stored && kind.fromStored(stored);
@@ -62,9 +63,10 @@ export function managedFieldsAfter(
   const isUntyped = (one: KubeObject | undefined): boolean =>
     kind.conversion !== undefined && typedProblem(place, one, { allowDuplicates: true }) !== undefined;
   if (isUntyped(object) || isUntyped(live)) return live?.metadata.managedFields;
+  yield;
   const write = { kind, live, writer: writerOf(request, nowMs), resetFields: resetFieldsOf(request) };
   try {
-    const { managedFields } = trackUpdate(write, kind.fromStored(object), managers).metadata;
+    const { managedFields } = (yield* trackInSteps(write, kind.fromStored(object), managers)).metadata;
     // A Scale leaves out 0 replicas, so Kubernetes sees the field removed: the next apply scales up again without a conflict.
     const isScaledToZero = request.subresource === 'scale' && !(sent as Scale).spec.replicas;
     if (!isScaledToZero) return managedFields;

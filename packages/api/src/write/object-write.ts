@@ -8,7 +8,7 @@
  *     settle(stored, proposed)   defaults and strategy again, validation
  *
  * Both may run again with a newer stored object, after a conflict with another writer. `stored` is undefined where
- * there is none.
+ * there is none. Each half also comes in steps, between which a server can do other work: a large object takes seconds.
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import type { FieldValidation } from '../decode-body.ts';
@@ -18,6 +18,7 @@ import { withMetadata } from '../object-rules.ts';
 import { generatedName } from '../random-name.ts';
 import { inStoredForm, respelled } from '../go-form.ts';
 import { alreadyExists, badRequest, conflict, invalidObject, methodNotAllowed, notFound } from '../status.ts';
+import { type Steps, atOnce, noSteps } from '../steps.ts';
 import { timestamp } from '../units/time.ts';
 import { isOver } from './deletion.ts';
 import { type Desired, desiredBy } from './desired.ts';
@@ -63,6 +64,10 @@ export interface ObjectWrite {
   propose(stored: KubeObject | undefined): KubeObject;
   /** @throws ApiError Invalid. */
   settle(stored: KubeObject | undefined, proposed: KubeObject): Settled;
+  /** Does the same as `propose`, and yields between its steps. */
+  proposeInSteps(stored: KubeObject | undefined): Steps<KubeObject>;
+  /** Does the same as `settle`, and yields between its steps. */
+  settleInSteps(stored: KubeObject | undefined, proposed: KubeObject): Steps<Settled>;
   /** Returns the written object in the request's version. */
   view(written: KubeObject): KubeObject;
 }
@@ -83,15 +88,31 @@ export function objectWrite(request: WriteRequest, dependencies: WriteDependenci
   if (!part) throw methodNotAllowed(resourceOf(target), operation);
   const { view } = part;
   if (operation !== 'create' || subresource !== '') {
-    const { propose, settle } = replacement(request, part, desiredBy(request, part, dependencies), dependencies);
-    return { drawsName: false, propose, settle, view };
+    const halves = replacement(request, part, desiredBy(request, part, dependencies), dependencies);
+    return writeOf(halves, { drawsName: false, view });
   }
   const { metadata, anonymous } = newObject(request, part, dependencies);
-  const { propose, settle } = creation(request, anonymous, dependencies);
-  return { drawsName: isNameless(metadata), propose, settle, view };
+  return writeOf(creation(request, anonymous, dependencies), { drawsName: isNameless(metadata), view });
 }
 
-type Halves = Pick<ObjectWrite, 'propose' | 'settle'>;
+interface Halves {
+  readonly propose: ObjectWrite['proposeInSteps'];
+  readonly settle: ObjectWrite['settleInSteps'];
+}
+
+function writeOf(
+  { propose, settle }: Halves,
+  { drawsName, view }: Pick<ObjectWrite, 'drawsName' | 'view'>,
+): ObjectWrite {
+  return {
+    drawsName,
+    propose: (stored) => atOnce(propose(stored)),
+    settle: (stored, proposed) => atOnce(settle(stored, proposed)),
+    proposeInSteps: propose,
+    settleInSteps: settle,
+    view,
+  };
+}
 
 function isNameless({ name, generateName = '' }: NamedMeta): boolean {
   return name === '' && generateName !== '';
@@ -102,35 +123,36 @@ function newObject(
   request: WriteRequest,
   part: ServedPart,
   dependencies: WriteDependencies,
-): { readonly metadata: NamedMeta; readonly anonymous: () => KubeObject } {
-  const sentBy = (asked: WriteRequest): KubeObject => desiredBy(asked, part, dependencies)(undefined);
+): { readonly metadata: NamedMeta; readonly anonymous: () => Steps<KubeObject> } {
+  const sentBy = (asked: WriteRequest): KubeObject => atOnce(desiredBy(asked, part, dependencies)(undefined));
   if (!isFromTemplate(request)) {
     const sent = sentBy(request);
     return { metadata: sent.metadata, anonymous: () => anonymousObject(request, sent, dependencies) };
   }
   const { clock, keepsManagers } = dependencies;
   const template = sharedByTemplate(request, [keepsManagers], (asked) =>
-    anonymousObject(asked, sentBy(asked), dependencies),
+    atOnce(anonymousObject(asked, sentBy(asked), dependencies)),
   );
   const time = timestamp(clock.wallMs());
   const managedFields = template.metadata.managedFields?.map((entry) => ({ ...entry, time }));
-  return { metadata: template.metadata, anonymous: () => withMetadata(template, { managedFields }) };
+  return { metadata: template.metadata, anonymous: () => noSteps(withMetadata(template, { managedFields })) };
 }
 
 /** A new object with its defaults and managers, but without an identity or a generated name. */
-function anonymousObject(request: WriteRequest, sent: KubeObject, dependencies: WriteDependencies): KubeObject {
+function* anonymousObject(request: WriteRequest, sent: KubeObject, dependencies: WriteDependencies): Steps<KubeObject> {
   const { clock, keepsManagers = true } = dependencies;
   const { target } = request;
   const given = target.kind.toStored({ ...sent, metadata: newMetadata(sent.metadata, target) });
   const object = withDefaults(request, withDistinctOwners(given, request), clock);
   if (!keepsManagers && !isApply(request)) return object;
-  const managedFields = managedFieldsAfter(request, { stored: undefined, sent, object, nowMs: clock.wallMs() });
+  yield;
+  const managedFields = yield* managedFieldsAfter(request, { stored: undefined, sent, object, nowMs: clock.wallMs() });
   return withMetadata(object, { managedFields });
 }
 
 function creation(
   request: WriteRequest,
-  anonymous: () => KubeObject,
+  anonymous: () => Steps<KubeObject>,
   { clock, randomness }: WriteDependencies,
 ): Halves {
   const { target } = request;
@@ -138,20 +160,24 @@ function creation(
   const identity = { uid: newUid(randomness), creationTimestamp: timestamp(clock.wallMs()) };
 
   return {
-    propose(stored) {
+    *propose(stored) {
       if (stored) throw alreadyExists(resourceOf(target), stored.metadata.name);
-      const object = anonymous();
+      const object = yield* anonymous();
+      yield;
       const { name: given, generateName = '' } = object.metadata;
       const name = isNameless(object.metadata) ? generatedName(generateName, () => randomness.next()) : given;
       return resource.strategy.prepareForCreate(withMetadata(object, { name, ...identity }));
     },
-    settle(_stored, proposed) {
+    *settle(_stored, proposed) {
       const completed = withDefaults(request, withDistinctOwners(withMetadata(proposed, identity), request), clock);
+      yield;
       const object = resource.strategy.prepareForCreate(completed);
+      yield;
       check(target, object, [
         ...resource.validate(object),
         ...(target.kind.validateVersion?.(object, undefined) ?? []),
       ]);
+      yield;
       warnOf(request, object, undefined);
       return { type: 'put', object };
     },
@@ -170,17 +196,21 @@ function replacement(
   const mayCreate =
     subresource === '' && (isApply(request) || (operation === 'update' && resource.strategy.allowCreateOnUpdate));
   let halves: Halves | undefined;
-  const anonymous = (): KubeObject =>
-    anonymousObject(request, withoutVersion(target, desired(undefined)), dependencies);
+  function* anonymous(): Steps<KubeObject> {
+    const sent = yield* desired(undefined);
+    yield;
+    return yield* anonymousObject(request, withoutVersion(target, sent), dependencies);
+  }
   const created = (): Halves => {
     if (!mayCreate) throw notFound(resourceOf(target), target.name);
     return (halves ??= creation(request, anonymous, dependencies));
   };
 
   return {
-    propose(stored) {
-      if (!stored) return created().propose(undefined);
-      const sent = desired(stored);
+    *propose(stored) {
+      if (!stored) return yield* created().propose(undefined);
+      const sent = yield* desired(stored);
+      yield;
       // In a patch of the object, the uid is no precondition but an immutable field.
       if (operation !== 'patch' || part.type !== target.kind)
         checkPreconditions({ uid: sent.metadata.uid }, stored, target);
@@ -191,17 +221,21 @@ function replacement(
       // Kubernetes records the managers of a patch before it drops repeated owners.
       const wanted = defaulted(operation === 'patch' ? whole : withDistinctOwners(whole, request));
       const object = storage?.codec.isCompiled ? inStoredForm(storage.model, wanted, stored) : wanted;
+      yield;
       const managedFields = part.isUnmanaged
         ? stored.metadata.managedFields
-        : managedFieldsAfter(request, { stored, sent, object, nowMs });
+        : yield* managedFieldsAfter(request, { stored, sent, object, nowMs });
+      yield;
       const metadata = keptMetadata(object.metadata, stored.metadata, managedFields);
       return prepared({ ...object, metadata }, comparable(stored, object));
     },
-    settle(stored, proposed) {
-      if (!stored) return created().settle(undefined, proposed);
+    *settle(stored, proposed) {
+      if (!stored) return yield* created().settle(undefined, proposed);
       const old = comparable(stored, proposed);
       const object = prepared(defaulted(withDistinctOwners(proposed, request)), old);
+      yield;
       check(target, stored, problems(object, old));
+      yield;
       if (part.rules === 'object') warnOf(request, object, stored);
       return { type: isOver(object) ? 'delete' : 'put', object };
     },

@@ -10,6 +10,7 @@ import {
 } from '@flotilla/api';
 import type { HttpRequest } from '@flotilla/wire';
 
+import { Turn } from '../request/turns.ts';
 import { type Exchange, jsonType } from './exchange.ts';
 import { protobuf, yaml } from './format.ts';
 import { jsonOfYaml } from './yaml.ts';
@@ -57,17 +58,29 @@ export async function readObject(
     case jsonType:
       return (await read()).toString();
     case yaml.contentType:
-      return jsonOfYaml((await read()).toString(), bodyMaxBytes);
+      return converted(await read(), yamlText);
     case protobuf.contentType:
-      if (isCompiled) return protobufText(await read());
+      if (isCompiled) return converted(await read(), protobufText);
   }
   throw unsupportedMediaType([jsonType, yaml.contentType, ...(isCompiled ? [protobuf.contentType] : [])]);
 }
 
 /** The JSON text of a patch. An applied configuration may come as YAML. @throws ApiError BadRequest. */
 export async function readPatch(contentType: string, { readBody: read }: Pick<Exchange, 'readBody'>): Promise<string> {
-  const text = (await read()).toString();
-  return contentType.startsWith(applyPatchType) ? jsonOfYaml(text, bodyMaxBytes) : text;
+  const body = await read();
+  return contentType.startsWith(applyPatchType) ? converted(body, yamlText) : body.toString();
+}
+
+/** A large body takes long to convert, so other requests get a turn before it is decoded. */
+async function converted(body: Buffer, toJson: (body: Buffer) => string | Promise<string>): Promise<string> {
+  const turn = new Turn();
+  const text = await toJson(body);
+  if (turn.isOver) await turn.pass();
+  return text;
+}
+
+function yamlText(body: Buffer): Promise<string> {
+  return jsonOfYaml(body.toString(), bodyMaxBytes);
 }
 
 function protobufText(body: Buffer): string {

@@ -17,6 +17,7 @@ import type { EtcdClient } from '@flotilla/etcd-client';
 import type { Admission } from '../admission/admission.ts';
 import type { ClusterReaders } from '../admission/cluster-reader.ts';
 import type { AdmissionAttributes, Reservation } from '../admission/plugin.ts';
+import { Turn } from '../request/turns.ts';
 import type { Behavior } from './behavior.ts';
 import type { Life } from './life-guard.ts';
 import { withConversions } from '../cache/served-versions.ts';
@@ -56,7 +57,9 @@ const drawnNamesMax = 8;
  * @throws ApiError AlreadyExists, NotFound, Conflict, Invalid, LeaderFenced, or whatever admission throws.
  */
 export async function writeObject(sources: WriteSources, write: Write, context: WriteContext): Promise<Written> {
+  const turn = new Turn();
   const rules = objectWrite(writeRequest(write, context), sources);
+  if (turn.isOver) await turn.pass();
   for (let tries = 1; ; tries++) {
     try {
       const { object, json, isNew } = await written(sources, write, rules, context);
@@ -138,14 +141,17 @@ async function admitted(
   const attributesOf = (object: KubeObject): AdmissionAttributes =>
     admissionAttributes(request, { target, object, current: stored }, context);
   if (stored && request.operation === 'UPDATE') admission.screen(attributesOf(stored));
-  const wanted = await withConversions(target.kind, () => rules.propose(stored));
+  // A conversion by a webhook interrupts the computation, which then begins again.
+  const wanted = await (target.kind.conversion?.strategy === 'Webhook'
+    ? withConversions(target.kind, () => rules.propose(stored))
+    : new Turn().run(rules.proposeInSteps(stored)));
   const guards: Guard[] = [];
   if (!stored)
     for (const life of lives) guards.push(await life.guard({ ...target, name: wanted.metadata.name }, signal));
   const behavior = behaviorOf(target.kind.resource);
-  const settled = (proposed: KubeObject): Settled => {
+  const settled = async (proposed: KubeObject): Promise<Settled> => {
     try {
-      return rules.settle(stored, proposed);
+      return await new Turn().run(rules.settleInSteps(stored, proposed));
     } catch (error) {
       if (stored && subresource === '' && isReason(error, 'Invalid')) behavior.checkFirst?.(proposed, stored);
       throw error;
@@ -153,7 +159,7 @@ async function admitted(
   };
   return clusterReaders.decide(signal, async (cluster) => {
     const proposed = await admission.mutate(attributesOf(wanted), cluster);
-    const { type, object } = settled(proposed);
+    const { type, object } = await settled(proposed);
     const attributes = attributesOf(object);
     await admission.validate(attributes, cluster);
     if (type === 'delete') {

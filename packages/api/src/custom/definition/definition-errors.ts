@@ -1,6 +1,6 @@
 /** The rules of a definition as a whole: its names, its versions, and how objects are converted between them. */
 import { patternWeight, literalPatterns } from '@flotilla/cel';
-import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, collect, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import { clientErrors } from '../../validation/webhook-client.ts';
 import type {
   CustomResourceConversion,
@@ -8,7 +8,7 @@ import type {
   CustomResourceDefinitionNames,
   CustomResourceDefinitionSpec,
 } from '../../object.ts';
-import { each, oneOf } from '../../validation/checks.ts';
+import { each, oneOf, repeated } from '../../validation/checks.ts';
 import { fixedNameErrors, immutable } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultCheck } from '../rules/check-rules.ts';
@@ -69,10 +69,11 @@ function storedVersionErrors(
   const path = 'status.storedVersions';
   if (stored.length === 0) return [invalid(path, stored, 'must have at least one stored version')];
   const names = new Set(versions.map(({ name }) => name));
+  const storedNames = new Set(stored);
   return [
-    ...versions
-      .filter(({ name, storage }) => storage && !stored.includes(name))
-      .map(({ name }) => invalid(path, stored, `must have the storage version ${name}`)),
+    ...collect(versions, ({ name, storage }) =>
+      storage && !storedNames.has(name) ? [invalid(path, stored, `must have the storage version ${name}`)] : [],
+    ),
     ...each(stored, path, (name, at) => {
       if (names.has(name)) return [];
       const detail = `missing from spec.versions; ${name} was previously a storage version, and must remain in spec.versions until a storage migration ensures no data remains persisted in ${name} and removes ${name} from status.storedVersions`;
@@ -197,9 +198,10 @@ function conversionErrors({ strategy, webhook }: CustomResourceConversion): read
 
 function reviewVersionErrors(versions: readonly string[], path: string): readonly FieldError[] {
   if (versions.length === 0) return [missing(path)];
+  const again = repeated(versions, (version) => `version ${version}`);
   return [
     ...each(versions, path, (version, at, index) =>
-      versions.indexOf(version) < index
+      again.has(index)
         ? [invalid(at, version, 'duplicate version')]
         : dns1035LabelProblems(version).map((problem) => invalid(at, version, problem)),
     ),

@@ -9,16 +9,16 @@ import { defaulted } from '../value/defaulted.ts';
 import { type Decoding, decodedMetadata, withDecodedMetadata } from '../value/embedded.ts';
 import { type ReportDropped, prunedObject } from '../value/pruned.ts';
 
-/** Integers that JavaScript would round. It rounds `1e400` to Infinity, which JSON writes as null. */
-function findRounded(value: unknown, path: string): string | undefined {
+/** Returns the path of an integer that JavaScript would round. It rounds `1e400` to Infinity, which JSON writes as null. */
+function findRounded(value: unknown): string | undefined {
   if (typeof value === 'number') {
-    if (!Number.isFinite(value)) return path;
-    return Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) < 2 ** 64 ? path : undefined;
+    if (!Number.isFinite(value)) return '';
+    return Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) < 2 ** 64 ? '' : undefined;
   }
   if (typeof value !== 'object' || value === null) return undefined;
-  for (const [key, inner] of Object.entries(value)) {
-    const found = findRounded(inner, `${path}.${key}`);
-    if (found !== undefined) return found;
+  for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    const found = findRounded(Reflect.get(value, key));
+    if (found !== undefined) return `.${key}${found}`;
   }
   return undefined;
 }
@@ -66,7 +66,7 @@ export function customCodec(schema: JsonSchema = keepsAll): CustomCodec {
         const given = jsonTypeOf(value, '');
         throw undecodable(`json: cannot unmarshal ${given} into Go value of type map[string]interface {}`);
       }
-      const rounded = findRounded(value, '');
+      const rounded = findRounded(value);
       if (rounded !== undefined) throw undecodable(`json: ${rounded.slice(1)} is an integer beyond 2^53`);
       const dropped: string[] = [];
       const object = defaulted(known(value, schema, { report: reportTo(dropped) }), schema) as KubeObject;

@@ -1,5 +1,6 @@
 /** Validates which keywords a CRD's schema uses, and its list and map types. */
-import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, collect, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { repeated } from '../../validation/checks.ts';
 import { type JsonSchema, isEmbedded, judgementsOf, metaFields, structureOf } from './json-schema.ts';
 
 /** The constraints that a schema inherits from its position. */
@@ -138,16 +139,17 @@ function keyedListErrors({ items }: JsonSchema, keys: readonly string[], path: s
     const detail = "must be object if parent array's x-kubernetes-list-type is map";
     return [...noKeys, invalid(`${path}.items.type`, items.type ?? '', detail)];
   }
+  const again = repeated(keys, (key) => `key ${key}`);
   const scalar = "must be a scalar type if parent array's x-kubernetes-list-type is map";
   return [
     ...noKeys,
-    ...keys.flatMap((key, index) => {
+    ...collect(keys, (key, index) => {
       const type = items.properties?.[key]?.type;
       const isCompound = type === 'array' || type === 'object';
       return [
         ...(isCompound ? [invalid(`${path}.items.properties[${key}].type`, items.type, scalar)] : []),
         ...(items.properties?.[key] ? [] : [invalid(at, keys, 'entries must all be names of item properties')]),
-        ...(keys.indexOf(key) < index ? [invalid(at, keys, 'must not contain duplicate entries')] : []),
+        ...(again.has(index) ? [invalid(at, keys, 'must not contain duplicate entries')] : []),
       ];
     }),
   ];
@@ -160,6 +162,7 @@ function itemErrors(
   { path, listType }: { readonly path: string; readonly listType: string },
 ): readonly FieldError[] {
   if (!items || Array.isArray(items)) return [];
+  const required = new Set(items.required);
   const nullable = items.nullable === true;
   const noDefault =
     'this property is in x-kubernetes-list-map-keys, so it must have a default or be a required property';
@@ -167,11 +170,11 @@ function itemErrors(
     ...(nullable
       ? [forbidden(`${path}.items.nullable`, `cannot be nullable when x-kubernetes-list-type is ${listType}`)]
       : []),
-    ...(listType === 'map' ? keys : []).flatMap((key) => {
+    ...collect(listType === 'map' ? keys : [], (key) => {
       const property = items.properties?.[key];
       if (!property) return [];
       const at = `${path}.items.properties[${key}]`;
-      const isThere = items.required?.includes(key) === true || Object.hasOwn(property, 'default');
+      const isThere = required.has(key) || Object.hasOwn(property, 'default');
       return [
         ...(isThere ? [] : [missing(`${at}.default`, noDefault)]),
         ...(property.nullable === true

@@ -5,7 +5,7 @@
 import { isRecord } from '@flotilla/base';
 import { matchSteps, matchesPattern } from '@flotilla/cel';
 import { type FieldError, invalid, missing, notSupported, tooLong, tooMany, wrongType } from '../../field-error.ts';
-import { deepEqual } from '../../object-rules.ts';
+import { inOrder } from '../../object-rules.ts';
 import { childPath, wholeValue } from '../json.ts';
 import { type JsonSchema, typesOf } from '../schema/json-schema.ts';
 import { type EarlierValue, earlierField, earlierItem, isUnchanged } from './earlier-value.ts';
@@ -154,14 +154,20 @@ function checkType(schema: JsonSchema, value: unknown, { path }: Place): Outcome
   return fits ? checked : refuse(types.join(','), actual);
 }
 
+const enumTexts = new WeakMap<readonly unknown[], ReadonlySet<string>>();
+const canonicalJson = (value: unknown): string => JSON.stringify(inOrder(value));
+
 /** Whether a value equals an allowed one. Go converts numbers before it compares them, so 2.5 equals an allowed 2. */
-function isAllowed(value: unknown, allowed: unknown): boolean {
-  if (typeof value !== 'number' || typeof allowed !== 'number') return deepEqual(value, allowed);
-  return (Number.isInteger(allowed) ? Math.trunc(value) : value) === allowed;
+function isAllowed(value: unknown, values: readonly unknown[]): boolean {
+  const allowed = enumTexts.get(values) ?? new Set(values.map(canonicalJson));
+  enumTexts.set(values, allowed);
+  return (
+    allowed.has(canonicalJson(value)) || (typeof value === 'number' && allowed.has(canonicalJson(Math.trunc(value))))
+  );
 }
 
 function checkEnum({ enum: values }: JsonSchema, value: unknown, { path }: Place): Outcome {
-  if (!values || (value !== null && values.some((one) => isAllowed(value, one)))) return fine;
+  if (!values || (value !== null && isAllowed(value, values))) return fine;
   const texts = values.map((one) => (typeof one === 'string' ? one : JSON.stringify(one ?? null)));
   return failed(notSupported(path, value, texts));
 }
@@ -232,13 +238,23 @@ function checkObject(
     return checkPart(additionalProperties, object[key], atField(key, `${path}.${key}`));
   });
   for (const outcome of entries) outcomes.push(outcome);
-  for (const [key, field] of Object.entries(properties)) {
-    if (Object.hasOwn(object, key)) outcomes.push(checkPart(field, object[key], atField(key, childPath(path, key))));
+  for (const key of inSchemaOrder(keys, schema)) {
+    outcomes.push(checkPart(properties[key] ?? {}, object[key], atField(key, childPath(path, key))));
   }
   for (const key of required) {
     if (!Object.hasOwn(object, key)) outcomes.push(failed(missing(childPath(path, key))));
   }
   return sumOf(outcomes);
+}
+
+const propertyRanks = new WeakMap<JsonSchema, ReadonlyMap<string, number>>();
+
+/** Returns the keys that the schema names, in its order. Each item of a long list may have few of very many properties. */
+function inSchemaOrder(keys: readonly string[], schema: JsonSchema): readonly string[] {
+  const ranks =
+    propertyRanks.get(schema) ?? new Map(Object.keys(schema.properties ?? {}).map((key, rank) => [key, rank]));
+  propertyRanks.set(schema, ranks);
+  return keys.filter((key) => ranks.has(key)).sort((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0));
 }
 
 function checkCombinations(schema: JsonSchema, value: unknown, place: Place): Outcome {

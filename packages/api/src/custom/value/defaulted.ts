@@ -13,6 +13,16 @@ function hasDefaults(schema: JsonSchema): boolean {
   return found;
 }
 
+const defaultedProperties = new WeakMap<JsonSchema, readonly (readonly [string, JsonSchema])[]>();
+
+function propertiesWithDefaults(schema: JsonSchema): readonly (readonly [string, JsonSchema])[] {
+  const found =
+    defaultedProperties.get(schema) ??
+    Object.entries(schema.properties ?? {}).filter(([, own]) => own.default !== undefined);
+  defaultedProperties.set(schema, found);
+  return found;
+}
+
 /** As much as a request may have. Each `{}` of a long list can get a large default, and a default can have such a list itself. */
 const addedMaxCharacters = 3 * 1024 * 1024;
 
@@ -34,9 +44,7 @@ export function defaulted(
   if (Array.isArray(value))
     return value.map((item) => defaulted(filled(item, schema.items, budget), schema.items, budget));
   if (!isRecord(value)) return value;
-  const absent = Object.entries(schema.properties ?? {}).filter(
-    ([key, { default: given }]) => given !== undefined && !Object.hasOwn(value, key),
-  );
+  const absent = propertiesWithDefaults(schema).filter(([key]) => !Object.hasOwn(value, key));
   for (const [key] of absent) budget.left -= key.length;
   const all = [...Object.entries(value), ...absent.map(([key, own]) => [key, defaultOf(own, budget)] as const)];
   return Object.fromEntries(

@@ -3,7 +3,7 @@
  * names them.
  */
 import { type JsonObject, isRecord, messageOf } from '@flotilla/base';
-import { type FieldError, invalid, missing } from '../../field-error.ts';
+import { type FieldError, collect, invalid, missing } from '../../field-error.ts';
 import type { ObjectMeta } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
 import { modelOf } from '../../schema/model-of.ts';
@@ -131,7 +131,7 @@ export function embeddedErrors(value: unknown, schema: JsonSchema | undefined, p
   const own = isEmbedded(schema) && isRecord(value) ? ownErrors(value, path) : [];
   return [
     ...own,
-    ...partsOf({ value, schema, path }).flatMap((part) => embeddedErrors(part.value, part.schema, part.path)),
+    ...collect(partsOf({ value, schema, path }), (part) => embeddedErrors(part.value, part.schema, part.path)),
   ];
 }
 

@@ -27,11 +27,16 @@ function inner({ path, report }: Place, step: string | number): Place {
   return { path: path === '' ? step : `${path}.${step}`, report };
 }
 
+/** Scalars and empty objects are the shortest items, so a list can have very many, and there is nothing to drop in them. */
+function hasParts(value: unknown): boolean {
+  return Array.isArray(value) || (isRecord(value) && Object.keys(value).length > 0);
+}
+
 /** The value without the fields that the schema does not know. Without a schema an object keeps none. */
 export function pruned(value: unknown, schema: JsonSchema | undefined, place: Place): unknown {
   if (Array.isArray(value)) {
     const items = schema && keepsUnknownFields(schema) ? keeping(schema.items) : schema?.items;
-    return value.map((item, index) => pruned(item, items, inner(place, index)));
+    return value.map((item: unknown, index) => (hasParts(item) ? pruned(item, items, inner(place, index)) : item));
   }
   if (!isRecord(value)) return value;
   const kept: [string, unknown][] = [];
@@ -63,7 +68,8 @@ function fieldRule(schema: JsonSchema, key: string): 'keep' | { readonly schema:
 
 /** The value without nulls where the schema allows none and has no default to put there. */
 export function withoutNulls(value: unknown, schema: JsonSchema | undefined): unknown {
-  if (Array.isArray(value)) return value.map((item) => withoutNulls(item, schema?.items));
+  if (Array.isArray(value))
+    return value.map((item: unknown) => (hasParts(item) ? withoutNulls(item, schema?.items) : item));
   if (!isRecord(value)) return value;
   return Object.fromEntries(
     Object.entries(value).flatMap(([key, field]): [string, unknown][] => {

@@ -90,7 +90,11 @@ function requestErrors({ name, exactly, firstAvailable = [] }: v1.DeviceRequest,
 /** `gpu`, or `gpu/large` for one of its alternatives. */
 export function requestNames({ requests }: v1.DeviceClaim): ReadonlySet<string> {
   return new Set(
-    requests.flatMap(({ name, firstAvailable = [] }) => [name, ...firstAvailable.map((one) => `${name}/${one.name}`)]),
+    requests.flatMap(({ name, firstAvailable = [] }) => {
+      // A request with too many alternatives is rejected anyway, and each of them would repeat its name.
+      const alternatives = firstAvailable.slice(0, 4 * alternativesMax);
+      return [name, ...alternatives.map((one) => `${name}/${one.name}`)];
+    }),
   );
 }
 

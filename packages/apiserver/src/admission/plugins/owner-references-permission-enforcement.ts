@@ -17,7 +17,7 @@ export function ownerReferencesPermissionEnforcement(allows: Allows, kinds: () =
       if (!(await allows(user, { verb: 'delete', ...own }))) {
         throw rejection(attributes, "cannot set an ownerRef on a resource you can't delete: , <nil>");
       }
-      for (const owner of owners.filter((reference) => blocksAnew(reference, old))) {
+      for (const owner of newlyBlocking(owners, old)) {
         if (await mayHold(attributes, owner)) continue;
         throw rejection(
           attributes,
@@ -56,7 +56,8 @@ function ownersOf({ metadata }: KubeObject): readonly OwnerReference[] {
   return metadata.ownerReferences ?? [];
 }
 
-function blocksAnew({ uid, blockOwnerDeletion }: OwnerReference, old: readonly OwnerReference[]): boolean {
-  if (blockOwnerDeletion !== true) return false;
-  return old.find((reference) => reference.uid === uid)?.blockOwnerDeletion !== true;
+function newlyBlocking(owners: readonly OwnerReference[], old: readonly OwnerReference[]): readonly OwnerReference[] {
+  // The first old reference with a uid counts.
+  const blocked = new Map(old.toReversed().map(({ uid, blockOwnerDeletion }) => [uid, blockOwnerDeletion]));
+  return owners.filter(({ uid, blockOwnerDeletion }) => blockOwnerDeletion === true && blocked.get(uid) !== true);
 }

@@ -179,7 +179,8 @@ function withTokenVolume(pod: Pod, freshName: string): Pod {
   const lacks = ({ volumeMounts = [] }: Container): boolean =>
     volumeMounts.every((mount) => mount.mountPath !== mountPath);
   if (![...containers, ...initContainers].some(lacks)) return pod;
-  const present = volumes.find(({ name }) => name.startsWith(tokenVolumePrefix))?.name;
+  // Each container repeats the name, and validation rejects a longer one only later.
+  const present = volumes.find(({ name }) => name.startsWith(tokenVolumePrefix) && name.length <= 253)?.name;
   const mount: VolumeMount = { name: present ?? freshName, readOnly: true, mountPath };
   const mounted = (container: Container): Container =>
     lacks(container) ? { ...container, volumeMounts: [...(container.volumeMounts ?? []), mount] } : container;

@@ -47,11 +47,12 @@ export function serviceNodePorts(range: PortRange, reserved: Reservations): Allo
       const had = new Set(old ? portsOf(old) : []);
       /** New port number → the function for its error; undefined for a number that this server has drawn. */
       const taken = new Map<number, Reject | undefined>();
+      const except = new Set([...had].map(String));
       const draw = async (what: string): Promise<number> => {
-        const except = new Set([...had, ...taken.keys()].map(String));
         const drawn = await reserved.draw(range, { except, signal });
         if (drawn === undefined) throw internalError(`failed to allocate a ${what}: range is full`);
         taken.set(Number(drawn), undefined);
+        except.add(drawn);
         return Number(drawn);
       };
       const request = (port: number, reject: Reject): number => {
@@ -60,6 +61,7 @@ export function serviceNodePorts(range: PortRange, reserved: Reservations): Allo
           throw reject(port, `provided port is not in the valid range. The range of valid ports is ${range.text}`);
         }
         taken.set(port, reject);
+        except.add(String(port));
         return port;
       };
       const spec = await completed(service, { draw, request });
@@ -106,13 +108,14 @@ async function completed({ metadata, spec }: Service, { draw, request }: PortSou
     (index: number): Reject =>
     (port, problem) =>
       invalidObject(services, metadata.name, [invalidField(`spec.ports[${index}].nodePort`, port, problem)]);
+  // The same port of another protocol shares the node port: the first one that is named, or else the one that is drawn.
+  const shared = new Map(ports.toReversed().flatMap(({ port, nodePort }) => (nodePort ? [[port, nodePort]] : [])));
   const served: ServicePort[] = [];
   for (const [index, port] of ports.entries()) {
-    // The same port of another protocol shares the number.
-    const shared = [...served, ...ports].find((other) => other.port === port.port && other.nodePort)?.nodePort;
-    const wanted = port.nodePort || (isDrawn ? shared : 0);
-    if (wanted) served.push({ ...port, nodePort: request(wanted, rejectPort(index)) });
-    else served.push(isDrawn ? { ...port, nodePort: await draw('nodePort') } : port);
+    const wanted = port.nodePort || (isDrawn ? shared.get(port.port) : 0);
+    const nodePort = wanted ? request(wanted, rejectPort(index)) : isDrawn && (await draw('nodePort'));
+    served.push(nodePort ? { ...port, nodePort } : port);
+    if (nodePort && !shared.has(port.port)) shared.set(port.port, nodePort);
   }
   if (!hasHealthCheck(spec)) return { ...spec, ports: served };
   const rejectHealthCheckPort: Reject = (port, problem) =>
