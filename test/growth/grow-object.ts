@@ -178,7 +178,7 @@ function validStruct(model: Model, place: Place, row: ((index: number) => unknow
 /** Makes each text and number wrong. Texts that the decoder parses stay, because it would stop at the first one. */
 function spoiled(value: unknown, index: number): unknown {
   if (typeof value === 'number') return -1 - index;
-  if (typeof value === 'string') return /^(?:1|1s|1Gi|aGk=|2026-.*)$/u.test(value) ? value : `-!/../${index}`;
+  if (typeof value === 'string') return /^(?:\d+[a-zA-Z]{0,2}|aGk=|2026-.*)$/u.test(value) ? value : `-!/../${index}`;
   if (Array.isArray(value)) return value.map((item) => spoiled(item, index));
   if (!isRecord(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, spoiled(inner, index)]));
