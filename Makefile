@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down runnable build check test test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down runnable build check test test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -143,6 +143,9 @@ bench-kubernetes: build $(NODE24) $(foreach release,$(or $(NODES),20),$(call nod
 bench-api: build $(NODE24) ## measure the API server beside kube-apiserver
 	node dist-test/tools/build.js kubernetes etcd
 	$(NODE24) bench/dist/api/main.js
+
+bench-turn: build $(NODE24) ## measure how long the costliest requests of 3 MB hold the API server's thread
+	$(NODE24) bench/dist/api/longest-turn.js
 
 # The workloads of Kubernetes' scheduler_perf, through the API server and the store. ROWS="SchedulingBasic …" chooses some; SCALE=0.02 tries them out.
 bench-scheduler: build $(NODE24) ## run the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic)
