@@ -1,4 +1,4 @@
-/** What a pod can try on its link and against the tunnel. Each function returns the attacks that succeeded. */
+/** Attacks of a pod on its link and on the tunnel. Each `attack…` function returns those that succeeded. */
 import type { Host } from '../../../hosts/host.ts';
 import { type Packet, type PodPlace, listen, received, send } from './endpoints.ts';
 
