@@ -1,72 +1,53 @@
 /**
  * The matrix of network policies: packets from every pod to every pod, for random policies, against a model. Many policies are checked as far
- * as the proxy's sets, and some in the kernel. `SEED` draws other policies, and `ROUNDS` more of them for the kernel.
+ * as the proxy's rules, and some in the kernel. `SEED` draws other policies, and `ROUNDS` more of them for the kernel.
  */
 import assert from 'node:assert/strict';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t from 'tap';
-import type { Pod } from '@flotilla/api';
-import { ipNumber } from '@flotilla/base';
+import type { EndpointSlice, Pod, Service } from '@flotilla/api';
 import { tryClusterNamespaces } from '@flotilla/runtime';
-import { type PodRules, podRules } from '@flotilla/proxy';
-import { type Actor, addPod, openServiceNetwork, podRanges } from '../e2e/support/service-network.ts';
+import { type PolicyInput, compilePolicies, policyRuleset } from '@flotilla/proxy';
+import { type Actor, addPod, nodeAddress, openServiceNetwork, podRanges } from '../e2e/support/service-network.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import {
-  type Packet,
-  type Scene,
-  askedPorts,
-  mayPass,
-  outsider,
-  packetText,
-  packetsOf,
-  podPlaces,
-  scene,
-} from './policy-model.ts';
+import { interpretRules } from './policy-interpreter.ts';
+import { type Scene, askedPorts, mayPass, outsider, packetText, packetsOf, podPlaces, scene } from './policy-model.ts';
 
 const rounds = Number(process.env['ROUNDS'] ?? sized({ small: 2, full: 40 }));
 
-/** Whether the sets would let the packet pass. */
-function isInSets(found: readonly PodRules[], { from, to, family, protocol, port }: Packet): boolean {
-  const [sender, receiver] = [from.addresses[family], to.addresses[family]];
-  const isIn = ({ first, last }: { readonly first: bigint; readonly last: bigint }, value = -1n): boolean =>
-    first <= value && value <= last;
-  return (
-    [
-      [found.find(({ address }) => address === sender)?.egress, ipNumber(receiver)],
-      [found.find(({ address }) => address === receiver)?.ingress, ipNumber(sender)],
-    ] as const
-  ).every(([allowed, other]) => {
-    if (!allowed) return true;
-    const matching = allowed.some.filter(
-      (one) => isIn(one.peers, other) && one.protocol === protocol && isIn(one.ports, BigInt(port)),
-    );
-    if (matching.length > 1) throw new Error('two elements of a set overlap');
-    return matching.length === 1 || allowed.all.some((range) => isIn(range, other));
-  });
-}
+const rulesFor = async (input: PolicyInput) => policyRuleset(await compilePolicies(input), []);
 
-t.test('the sets hold what policies allow, and nothing else', (t) => {
-  const isAsModel = (drawn: Scene): boolean => {
-    const found = (['IPv4', 'IPv6'] as const).flatMap((family) =>
-      ['n0', 'n1'].flatMap((nodeName) => podRules({ ...drawn, nodeName, family })),
-    );
-    return packetsOf(drawn).every((packet) => isInSets(found, packet) === mayPass(drawn, packet));
+t.test('the rules allow what policies allow, and nothing else', async () => {
+  const isAsModel = async (drawn: Scene): Promise<void> => {
+    for (const family of ['IPv4', 'IPv6'] as const) {
+      const nodes = await Promise.all(
+        ['n0', 'n1'].map(async (nodeName) => interpretRules(await rulesFor({ ...drawn, nodeName, family }))),
+      );
+      for (const packet of packetsOf(drawn).filter((one) => one.family === family)) {
+        assert.equal(
+          nodes.every((passes) => passes(packet)),
+          mayPass(drawn, packet),
+          packetText(packet),
+        );
+      }
+    }
   };
-  fc.assert(fc.property(scene, isAsModel), { numRuns: sized({ small: 100, full: 1000 }), seed });
-  t.end();
+  await fc.assert(fc.asyncProperty(scene, isAsModel), { numRuns: sized({ small: 100, full: 1000 }), seed });
 });
 
-t.test('an address that two pods claim has the rules of the one that stays', (t) => {
+t.test('an address that two pods claim has the rules of the one that stays', async () => {
   for (const drawn of fc.sample(scene, { numRuns: 20, seed })) {
     const leaving = drawn.pods.map((pod) => ({
       ...pod,
       metadata: { ...pod.metadata, labels: { a: 'x', b: 'y' }, deletionTimestamp: '2025-01-01T00:00:00Z' },
     }));
     const input = { ...drawn, nodeName: 'n0', family: 'IPv4' } as const;
-    t.same(podRules({ ...input, pods: [...leaving, ...drawn.pods, ...leaving] }), podRules(input));
+    assert.deepEqual(
+      await rulesFor({ ...input, pods: [...leaving, ...drawn.pods, ...leaving] }),
+      await rulesFor(input),
+    );
   }
-  t.end();
 });
 
 /** A dropped packet is silence, and so is a slow one: each try waits longer. A round begins near the timeout that the last one needed. */
@@ -118,6 +99,25 @@ function guarded(drawn: Scene): Scene {
     spec,
   } as const;
   return { ...drawn, policies: [policy] };
+}
+
+/** The pods in the namespace of the pod at `address` admit only `cidr`. */
+function admitting(drawn: Scene, address: string, cidr: string): Scene {
+  const namespace = drawn.pods.find(({ status }) => status?.podIP === address)?.metadata.namespace;
+  const spec = { podSelector: {}, policyTypes: ['Ingress'], ingress: [{ from: [{ ipBlock: { cidr } }] }] };
+  const metadata = { name: 'admitting', namespace };
+  return { ...drawn, policies: [{ apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy', metadata, spec }] };
+}
+
+function nodePortTo(address: string): { readonly services: Service[]; readonly slices: EndpointSlice[] } {
+  const metadata = { name: 'web', namespace: 'one', labels: { 'kubernetes.io/service-name': 'web' } };
+  const port = { name: '', protocol: 'TCP', port: 80 };
+  const spec = { type: 'NodePort', clusterIP: '10.96.1.1', ports: [{ ...port, nodePort: 30_080 }] };
+  const slice = { addressType: 'IPv4', ports: [port], endpoints: [{ addresses: [address], nodeName: 'n1' }] };
+  return {
+    services: [{ apiVersion: 'v1', kind: 'Service', metadata, spec }],
+    slices: [{ apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice', metadata, ...slice }],
+  };
 }
 
 /** In the real scene, the first pod has no status and the policy selects no pod. In the other one, the policy closes that pod. */
@@ -172,7 +172,15 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
   const startProxies = (): Promise<unknown> =>
     Promise.all(
       nodes.map((actor, i) =>
-        actor.follow({ what: 'proxy', options: { nodeName: `n${i}`, mode: 'nftables', clusterRanges: podRanges } }),
+        actor.follow({
+          what: 'proxy',
+          options: {
+            nodeName: `n${i}`,
+            mode: 'nftables',
+            clusterRanges: podRanges,
+            nodePortAddresses: [`10.243.0.${11 + i}`],
+          },
+        }),
       ),
     );
   const publish = ({ namespaces, ...objects }: Scene): Promise<unknown> =>
@@ -197,13 +205,14 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
   t.notOk(await canForge(), 'a pod cannot forge its address even while there is no policy');
 
   // The same proxies go from one scene to the next, so the changes of the sets are tested too.
-  const scenes = fc.sample(scene, { numRuns: rounds, seed, unbiased: true });
-  for (const [round, drawn] of scenes.entries()) {
+  const drawnScenes = fc.sample(scene, { numRuns: rounds, seed, unbiased: true });
+  for (const [round, drawn] of drawnScenes.entries()) {
     await publish(drawn);
     const wrong = await wrongPackets(actors, drawn);
     if (!t.same(wrong, [], `round ${round} of seed ${seed}`, { scene: JSON.stringify(drawn) })) return;
   }
   for (const actor of nodes) t.same(await actor.follow({ what: 'warnings' }), [], 'nft took every change');
+  const scenes = drawnScenes.map((drawn) => ({ ...drawn, pods: drawn.pods.slice(0, podPlaces.length) }));
 
   await t.test('odd packets are dropped too', { skip: missingTools('python3') }, async (t) => {
     const [drawn] = scenes.map(guarded);
@@ -227,6 +236,49 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
       }
     },
   );
+
+  const [first] = scenes;
+  assert(first !== undefined);
+
+  await t.test('a pod that uses a node port of its own node is not taken for that node', async (t) => {
+    const far = '10.244.1.2';
+    await node.follow({ what: 'apply', objects: nodePortTo(far) });
+    const place = { transport: 'TCP', host: nodeAddress, port: 30_080 } as const;
+    await publish(admitting(first, far, `${senderAddress}/32`));
+    t.equal(await sender.askUntil(place, (answer) => answer.startsWith(far)), `${far} ${senderAddress}`);
+    await publish(admitting(first, far, `${nodeAddress}/32`));
+    t.equal(await outside.askUntil(place, (answer) => answer.startsWith(far)), `${far} ${nodeAddress}`);
+    await sender.askUntil(place, (answer) => answer === 'silence');
+  });
+
+  await t.test(
+    "a pod does not inherit the connections of its address's last owner",
+    { skip: missingTools('conntrack') },
+    async (t) => {
+      const place = { transport: 'UDP', host: receiverAddress, port: 53 } as const;
+      const flow = { ...place, clientPort: 5_353 };
+      await publish(admitting(first, receiverAddress, `${senderAddress}/32`));
+      await sender.askUntil(flow, (answer) => answer.startsWith(receiverAddress));
+      // Publishing deletes the pods, and creates others at the same addresses.
+      await publish(admitting(first, receiverAddress, `${trustedAddress}/32`));
+      await sender.askUntil(place, (answer) => answer === 'silence');
+      await actors.get('p1-2')?.askUntil(place, (answer) => answer.startsWith(receiverAddress));
+      t.equal(await sender.askUntil(flow, (answer) => answer === 'silence'), 'silence');
+    },
+  );
+
+  await t.test('a policy of a thousand addresses and a thousand ports is enforced exactly', async (t) => {
+    const many = <T>(make: (i: number) => T): T[] => Array.from({ length: 1000 }, (_, i) => make(i));
+    const from = many((i) => ({ ipBlock: { cidr: `10.244.${i >> 7}.${(i & 127) * 2}/32` } }));
+    const ingress = [{ from, ports: many((i) => ({ protocol: 'TCP', port: 2 * i + 1 })) }];
+    const base = guarded(first);
+    const large = {
+      ...base,
+      policies: base.policies.map((policy) => ({ ...policy, spec: { ...policy.spec, ingress } })),
+    };
+    await publish(large);
+    t.same(await wrongPackets(actors, large), []);
+  });
 
   const closed = scenes.find((drawn) => packetsOf(drawn).some((packet) => !mayPass(drawn, packet)));
   if (!closed) throw new Error('no scene forbids anything');

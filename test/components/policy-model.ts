@@ -4,7 +4,7 @@
  */
 import { BlockList } from 'node:net';
 import fc from 'fast-check';
-import type { Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from '@flotilla/api';
+import type { LabelSelector, Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from '@flotilla/api';
 import type { IpFamily } from '@flotilla/base';
 
 type Labels = Readonly<Record<string, string>>;
@@ -51,16 +51,29 @@ export const askedPorts = [
 
 const label = fc.constantFrom('x', 'y');
 const labels: fc.Arbitrary<Labels> = fc.record({ a: label, b: label }, { requiredKeys: [] });
-const selector = fc.constantFrom<{ matchLabels?: Labels }[]>(
+const selector = fc.constantFrom<LabelSelector[]>(
   {},
   { matchLabels: {} },
   { matchLabels: { a: 'x' } },
   { matchLabels: { a: 'y' } },
   { matchLabels: { a: 'x', b: 'y' } },
+  { matchExpressions: [{ key: 'b', operator: 'In', values: ['x', 'y'] }] },
+  { matchExpressions: [{ key: 'a', operator: 'NotIn', values: ['y', 'z'] }] },
+  {
+    matchExpressions: [
+      { key: 'a', operator: 'Exists' },
+      { key: 'b', operator: 'DoesNotExist' },
+    ],
+  },
 );
 const namespaceName = fc.constantFrom('one', 'two');
 
+/** The proxy writes long lists in another form than short ones. */
+const long = <T>(make: (i: number) => T): T[] => Array.from({ length: 66 }, (_, i) => make(i));
+
 const block = fc.constantFrom(
+  { cidr: '10.0.0.0/8', except: long((i) => `10.244.0.${2 * i}/32`) },
+  { cidr: 'fd00::/16', except: long((i) => `fd00:10:244:1::${(2 * i + 1).toString(16)}/128`) },
   { cidr: '0.0.0.0/0' },
   { cidr: '0.0.0.0/0', except: ['10.244.1.0/24'] },
   { cidr: '10.244.0.0/30', except: ['10.244.0.2/32'] },
@@ -83,11 +96,14 @@ const port = fc.constantFrom<NetworkPolicyPort[]>(
   { protocol: 'TCP', port: 81, endPort: 8080 },
   { protocol: 'UDP', port: 54, endPort: 80 },
   { protocol: 'TCP', port: 'http' },
+  { protocol: 'UDP', port: 'http' },
+  { protocol: 'SCTP', port: 80 },
 );
-const rules = fc.array(
-  fc.record({ peers: fc.array(peer, { maxLength: 2 }), ports: fc.array(port, { maxLength: 2 }) }),
-  { maxLength: 3 },
+const portList = fc.oneof(
+  { arbitrary: fc.array(port, { maxLength: 4 }), weight: 5 },
+  fc.constant(long((i) => ({ protocol: 'TCP', port: 2 * i + 1 }))),
 );
+const rules = fc.array(fc.record({ peers: fc.array(peer, { maxLength: 3 }), ports: portList }), { maxLength: 3 });
 const policy = fc.record({
   namespace: namespaceName,
   podSelector: selector,
@@ -97,20 +113,31 @@ const policy = fc.record({
 });
 const pod = fc.record({ labels, http: fc.constantFrom(80, 8080), isSidecar: fc.boolean() });
 
+/** Pods that send and receive nothing, and make the lists of selected pods long. */
+const bystanders = long((i) => ({
+  name: `bystander-${i}`,
+  nodeName: 'n0',
+  addresses: { IPv4: `10.244.0.${100 + i}`, IPv6: `fd00:10:244::${100 + i}` },
+  labels: { a: 'x' },
+  http: 81,
+  isSidecar: false,
+}));
+
 export const scene: fc.Arbitrary<Scene> = fc
   .record({
     spaces: fc.tuple(labels, labels),
     pods: fc.tuple(...podPlaces.map((place) => pod.map((drawn) => ({ ...place, ...drawn })))),
+    others: fc.constantFrom([], bystanders),
     policies: fc.array(policy, { minLength: 1, maxLength: 4 }),
   })
-  .map(({ spaces, pods, policies }) => ({
+  .map(({ spaces, pods, others, policies }) => ({
     namespaces: spaces.map((own, i) => ({
       apiVersion: 'v1',
       kind: 'Namespace',
       metadata: { name: i === 0 ? 'one' : 'two', labels: own },
       spec: {},
     })),
-    pods: pods.map(({ name, nodeName, addresses, labels: own, http, isSidecar }, i) => {
+    pods: [...pods, ...others].map(({ name, nodeName, addresses, labels: own, http, isSidecar }, i) => {
       const serving = { name: 'web', image: 'none', ports: [{ name: 'http', containerPort: http, protocol: 'TCP' }] };
       const containers = isSidecar
         ? { initContainers: [{ ...serving, restartPolicy: 'Always' }], containers: [{ name: 'main', image: 'none' }] }
@@ -118,7 +145,7 @@ export const scene: fc.Arbitrary<Scene> = fc
       return {
         apiVersion: 'v1',
         kind: 'Pod',
-        metadata: { name, namespace: i % 2 === 0 ? 'one' : 'two', labels: own },
+        metadata: { name, namespace: i === 1 || i === 3 ? 'two' : 'one', labels: own },
         spec: { nodeName, ...containers },
         status: { phase: 'Running', podIP: addresses.IPv4, podIPs: [{ ip: addresses.IPv4 }, { ip: addresses.IPv6 }] },
       };
@@ -182,13 +209,20 @@ export function mayPass({ namespaces, policies }: Scene, packet: Packet): boolea
   });
 }
 
-function fits({ matchLabels = {} }: { readonly matchLabels?: Labels | undefined }, own: Labels = {}): boolean {
-  return Object.entries(matchLabels).every(([name, value]) => own[name] === value);
+function fits({ matchLabels = {}, matchExpressions = [] }: LabelSelector, own: Labels = {}): boolean {
+  return (
+    Object.entries(matchLabels).every(([name, value]) => own[name] === value) &&
+    matchExpressions.every(({ key, operator, values = [] }) => {
+      const isListed = values.some((value) => own[key] === value);
+      return { In: isListed, NotIn: !isListed, Exists: key in own, DoesNotExist: !(key in own) }[operator];
+    })
+  );
 }
 
 function isInRange(cidr: string, { addresses }: Party, family: IpFamily): boolean {
   if (cidr.includes(':') !== (family === 'IPv6')) return false;
   const [start = '', length = ''] = cidr.split('/');
+  if (length === '32' || length === '128') return start === addresses[family];
   const type = family === 'IPv6' ? 'ipv6' : 'ipv4';
   const range = new BlockList();
   range.addSubnet(start, Number(length), type);
@@ -201,6 +235,6 @@ function isPort({ protocol, port: first, endPort }: NetworkPolicyPort, packet: P
   if (typeof first === 'number') return first <= packet.port && packet.port <= (endPort ?? first);
   const { containers = [], initContainers = [] } = packet.to.pod?.spec ?? {};
   return [...containers, ...initContainers].some(({ ports = [] }) =>
-    ports.some(({ name, containerPort }) => name === first && containerPort === packet.port),
+    ports.some((one) => one.name === first && one.protocol === protocol && one.containerPort === packet.port),
   );
 }

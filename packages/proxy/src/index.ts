@@ -1,6 +1,8 @@
 /** Service load balancing and network policies of a node. */
 export { proxyModeOf, proxyOptions } from './options.ts';
-export { type PodRules, type PolicyInput, podRules } from './policy/pod-rules.ts';
+export { type PolicyInput, compilePolicies } from './policy/compile-policies.ts';
+export { createPolicyLoader } from './policy/policy-loader.ts';
+export { policyRuleset } from './policy/policy-table.ts';
 export { type Proxy, type ProxyOptions, startProxy } from './proxy.ts';
 export { isPortRefused, substitutePortOf } from './table/substitute-port.ts';
 export type { Protocol, Route, RouteTable } from './table/route.ts';
@@ -9,3 +11,4 @@ export { type PortHolder, type PortHolderOptions, holdPort } from './userspace/p
 export { healthChecks } from './health-checks.ts';
 export { TableContent } from './nftables/ruleset.ts';
 export { serviceRuleset } from './nftables/service-ruleset.ts';
+export { trackVacatedAddresses } from './policy/vacated-addresses.ts';

@@ -102,7 +102,7 @@ function describeNetwork(host: Host): Promise<string> {
 /** `$1` is the link of the machine's first pod. */
 const damages = [
   'nft flush ruleset; iptables -P FORWARD DROP',
-  'nft flush table ip flotilla-services; nft flush chain ip flotilla-policies forward; nft delete table arp flotilla-links',
+  'nft flush table ip flotilla-services; nft flush chain ip flotilla-policies check-ingress; nft delete table arp flotilla-links',
   `nft delete rule inet flotilla-links arriving handle $(nft -a list chain inet flotilla-links arriving | awk '/goto/ { print $NF }')
    nft delete element ip flotilla-services services '{ 10.96.0.9 . udp . 9 }'
    nft add element inet flotilla-pods nodes '{ 203.0.113.9 }'; nft insert rule ip6 flotilla-sources arriving accept`,

@@ -102,10 +102,14 @@ function commandsBetween(table: string, before: Ruleset, after: Ruleset): readon
   const changed = [...after.chains].filter(([name, rules]) => rules.join('\n') !== before.chains.get(name)?.join('\n'));
   const collections = new Set([...before.elements.keys(), ...after.elements.keys()]);
   const goneChains = missing(before.chains, after.chains);
-  const elements = [...collections].map((name) => ({
-    name,
-    ...elementChanges(before.elements.get(name), after.elements.get(name)),
-  }));
+  const goneSets = new Set(missing(before.sets, after.sets));
+  // A deleted set takes its elements with it. Deleting ranges one by one takes nft quadratic time.
+  const elements = [...collections]
+    .filter((name) => !goneSets.has(name))
+    .map((name) => ({
+      name,
+      ...elementChanges(before.elements.get(name), after.elements.get(name)),
+    }));
   return [
     ...missing(after.sets, before.sets).map((name) => plain(`add set ${table} ${name} { ${after.sets.get(name)} }`)),
     ...missing(after.chains, before.chains).map((name) => plain(`add chain ${table} ${name}`)),
@@ -117,7 +121,7 @@ function commandsBetween(table: string, before: Ruleset, after: Ruleset): readon
     ...elements.flatMap(({ name, added }) => elementCommands(`add element ${table} ${name}`, added)),
     ...goneChains.map((name) => plain(`flush chain ${table} ${name}`)),
     ...goneChains.map((name) => plain(`delete chain ${table} ${name}`)),
-    ...missing(before.sets, after.sets).map((name) => plain(`delete set ${table} ${name}`)),
+    ...[...goneSets].map((name) => plain(`delete set ${table} ${name}`)),
   ];
 }
 

@@ -20,7 +20,10 @@ import { type FamilySyntax, type Part, familySyntax } from './ruleset.ts';
 
 /** The first number of endpoints for clients in the cluster, for a route where other clients have different endpoints. */
 const insideNumbers = 0x2000;
-/** The same for connections whose source becomes the address of this node, so that the answers come back through this node. */
+/**
+ * The same for connections whose source becomes the address of this node, so that the answers come back through this node. The node's
+ * own pods keep their address: their answers come back anyway, and a NetworkPolicy must not take them for the node.
+ */
 const hiddenNumbers = 0x4000;
 
 /** The table for the services of one IP family, without its services. */
@@ -77,35 +80,59 @@ chain from-here {
   ${destination} vmap @services
   ${ip} daddr vmap @any-services
 }
+chain hide-client {
+  iifname "pod*" ${ip} saddr @cluster accept
+  iifname "veth*" ${ip} saddr @cluster accept
+  masquerade
+}
 chain on-the-way {
   type nat hook postrouting priority 100
   ${ip} saddr . ${ip} daddr @themselves masquerade
   ${ip} saddr @addresses masquerade
-  ct mark & ${hiddenNumbers} == ${hiddenNumbers} masquerade
+  ct mark & ${hiddenNumbers} == ${hiddenNumbers} goto hide-client
 }`;
 }
 
 /** Routes that have not changed are the same objects as before. */
-const known = new WeakMap<Route, { readonly family: IpFamily; readonly part: Part }>();
+const known = new WeakMap<Route, { readonly part: Part; readonly isAffine: boolean }>();
+
+/** Each endpoint of a route with session affinity has a set, and every run of `nft` slows down with the square of the number of sets. */
+const affinitySetsPerNamespace = 2_000;
 
 export interface ServiceRulesetOptions {
   /** Routes to addresses of the other family are left out. */
   readonly family: IpFamily;
   /** Ranges of pods, whose connections come from inside. */
   readonly clusterRanges: readonly string[];
+  /** Called when a route begins to be served without its session affinity. */
+  readonly onAffinityDropped?: (route: Route, why: string) => void;
 }
 
-export function serviceRuleset(table: RouteTable, { family, clusterRanges }: ServiceRulesetOptions): readonly Part[] {
+export function serviceRuleset(table: RouteTable, options: ServiceRulesetOptions): readonly Part[] {
+  const { family, clusterRanges, onAffinityDropped } = options;
   const ranges = merged(clusterRanges.flatMap((cidr) => addressRanges(cidr, family)));
   const elements = ranges.map((range) => ['cluster', addressText(range, family), ''] as const);
   const parts: Part[] = [{ sets: new Map(), chains: new Map(), elements }];
+  const affinitySets = new Map<string | undefined, number>();
+  const fitsAffinity = ({ owner: { metadata }, endpoints, insideEndpoints = [] }: Route): boolean => {
+    const count = (affinitySets.get(metadata.namespace) ?? 0) + endpoints.length + insideEndpoints.length;
+    if (count <= affinitySetsPerNamespace) affinitySets.set(metadata.namespace, count);
+    return count <= affinitySetsPerNamespace;
+  };
   for (const route of table.values()) {
+    if (ipFamilyOf(route.host) !== family) continue;
+    const isAffine = route.affinityMs !== undefined && fitsAffinity(route);
     let entry = known.get(route);
-    if (!entry) {
-      const part = route.protocol === 'ANY' ? anyPortPartOf(route) : partOf(route);
-      known.set(route, (entry = { family: ipFamilyOf(route.host), part }));
+    if (entry?.isAffine !== isAffine) {
+      const isDropped = !isAffine && route.affinityMs !== undefined;
+      const served = isDropped ? { ...route, affinityMs: undefined } : route;
+      known.set(route, (entry = { isAffine, part: route.protocol === 'ANY' ? anyPortPartOf(route) : partOf(served) }));
+      if (isDropped)
+        onAffinityDropped?.(
+          route,
+          `the ports of one namespace may have ${affinitySetsPerNamespace} endpoints with session affinity in all`,
+        );
     }
-    if (entry.family !== family) continue;
     parts.push(entry.part);
     if (route.sourceRanges) parts.push(sourceCheckOf(route.sourceRanges)[family].part);
   }

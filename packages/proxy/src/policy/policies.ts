@@ -1,9 +1,34 @@
 /** Enforces the network policies of a node. It looks at the cluster's pods only once there is a policy. */
-import { type EndpointSlice, type Pod, endpointSlices, namespaces, networkPolicies, nodes, pods } from '@flotilla/api';
+import {
+  type EndpointSlice,
+  type NetworkPolicy,
+  type Pod,
+  deepEqual,
+  endpointSlices,
+  isTerminating,
+  namespaces,
+  networkPolicies,
+  nodes,
+  pods,
+} from '@flotilla/api';
 import { type ApiClient, type EventRecorder, createInformer } from '@flotilla/api-client';
-import { type Clock, type IpFamily, type Logger, type TaskGroup, messageOf } from '@flotilla/base';
+import {
+  type Clock,
+  type IpFamily,
+  type Logger,
+  type TaskGroup,
+  ipFamilyOf,
+  ipNumber,
+  ipText,
+  messageOf,
+  sleep,
+} from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
-import { createPolicyTable, createSourceTable, policyRuleset } from './policy-table.ts';
+import { type CompiledPolicies, compilePolicies, namespaceSizeMax } from './compile-policies.ts';
+import { podAddresses } from './pod-index.ts';
+import { createPolicyLoader } from './policy-loader.ts';
+import { createPolicyTable, createSourceTable } from './policy-table.ts';
+import { type Vacated, trackVacatedAddresses } from './vacated-addresses.ts';
 
 export interface PoliciesOptions {
   readonly nodeName: string;
@@ -29,9 +54,24 @@ export function keepPolicies(
     createInformer(client, endpointSlices, { clock, logger, ...dnsSlices }),
     createInformer(client, nodes, { clock, logger, fieldSelector: `metadata.name=${nodeName}` }),
   ] as const;
-  const tables = families.map((family) => ({ family, table: createPolicyTable(family, keeper) }));
+  const [spaces, allPods, dns, ownNode] = others;
+  const warn = warnOncePerPolicy(events);
+  const warnNotLoaded = (policy: NetworkPolicy, why: string): void =>
+    warn(
+      policy,
+      'NetworkPolicyNotLoaded',
+      `on node ${nodeName} the policy isolates its pods but allows nothing: ${why}`,
+    );
+  const tables = families.map((family) => {
+    const table = createPolicyTable(family, keeper);
+    const onRefused = (policy: NetworkPolicy, reason: string): void =>
+      warnNotLoaded(policy, `the kernel refused its rules (${reason}); make the policy smaller`);
+    return { family, table, loader: createPolicyLoader({ table, clock, onRefused, onRetryDue: () => schedule() }) };
+  });
+  const compiled = new Map<IpFamily, CompiledPolicies>();
   let isFollowing = false;
-  let isScheduled = false;
+  let isStale = false;
+  let isSettling = false;
 
   /** The last policy may have been deleted while no proxy ran. Its rules are then still in force. */
   const liftLeftOvers = async (): Promise<void> => {
@@ -44,39 +84,67 @@ export function keepPolicies(
   });
 
   // It does not wait for a policy: the limits of the egress know a pod by its address too.
-  const sourceTables = problem === undefined ? families.map((family) => createSourceTable(family, keeper)) : [];
-  const checkingSources = Promise.all(sourceTables.map((table) => table.apply([]))).catch((error: unknown) => {
+  const sourceTables =
+    problem === undefined ? families.map((family) => ({ family, table: createSourceTable(family, keeper) })) : [];
+  const checkingSources = Promise.all(sourceTables.map(({ table }) => table.apply([]))).catch((error: unknown) => {
     logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: messageOf(error) });
   });
+  const onConntrackMissing = (): void => {
+    const message = `on node ${nodeName} a pod can inherit the connections of a deleted pod whose address it gets: install the conntrack package`;
+    for (const policy of known.list()) warn(policy, 'ConnectionsNotForgotten', message);
+  };
+  const vacated = trackVacatedAddresses({ tables: sourceTables, onConntrackMissing, clock, logger });
 
+  const rewrite = async (): Promise<(address: Vacated) => boolean> => {
+    const podCidrs = ownNode.list().flatMap(({ spec }) => spec.podCIDRs ?? []);
+    const peers = [...dnsServersAsPods(dns.list()), ...allPods.list()];
+    const input = { policies: known.list(), namespaces: spaces.list(), pods: peers, nodeName };
+    const before = [...compiled.values()];
+    for (const { family, loader } of tables) {
+      const next = await compilePolicies({ ...input, family }, compiled.get(family));
+      await loader.load(next, podCidrs);
+      compiled.set(family, next);
+      for (const { policy, allowance } of [...next.byNamespace.values()].flat())
+        if (!allowance) warnNotLoaded(policy, tooLarge);
+    }
+    let formerPeers: ReadonlySet<string> | undefined;
+    return ({ address, wasOnNode }) =>
+      input.policies.length > 0 && (wasOnNode || (formerPeers ??= peerAddresses(before)).has(address));
+  };
+  /** The changes that arrive during one rewrite cause only one more. */
   const settle = async (): Promise<void> => {
     await Promise.all([begun, checkingSources]);
     await Promise.all(others.map((informer) => informer.waitForSync(group.signal)));
-    isScheduled = false;
-    const [spaces, all, dns, own] = others;
-    const podCidrs = own.list().flatMap(({ spec }) => spec.podCIDRs ?? []);
-    const peers = [...dnsServersAsPods(dns.list()), ...all.list()];
-    const input = { policies: known.list(), namespaces: spaces.list(), pods: peers, nodeName };
-    await Promise.all(tables.map(({ family, table }) => table.apply(policyRuleset({ ...input, family }, podCidrs))));
+    while (isStale && !group.signal.aborted) {
+      isStale = false;
+      await vacated.during(rewrite).catch(async (error: unknown) => {
+        isStale = true;
+        logger.warn('NetworkPolicies are not being enforced', { reason: messageOf(error) });
+        await sleep(clock, retryMs, group.signal);
+      });
+    }
+    isSettling = false;
   };
-  /** A burst of changes causes only one rebuild of the table. */
   const schedule = (): void => {
-    if (isScheduled || !isFollowing) return;
-    isScheduled = true;
-    settle().catch((error: unknown) => {
-      isScheduled = false;
-      if (group.signal.aborted) return;
-      logger.warn('NetworkPolicies are not being enforced', { reason: messageOf(error) });
-      clock.after(retryMs, schedule, { unref: true });
-    });
+    isStale = true;
+    if (isSettling || group.signal.aborted) return;
+    isSettling = true;
+    group.run('NetworkPolicies', settle);
+  };
+  const podChanged = (old: Pod, pod: Pod | undefined): void => {
+    const kept = pod && pod.metadata.uid === old.metadata.uid ? podAddresses(pod) : [];
+    for (const address of podAddresses(old).filter((one) => !kept.includes(one))) {
+      vacated.add(ipText(ipNumber(address) ?? 0n, ipFamilyOf(address)), { wasOnNode: old.spec.nodeName === nodeName });
+    }
+    if (!pod || !deepEqual(policyView(old), policyView(pod))) schedule();
   };
   const follow = (): void => {
     if (isFollowing) return schedule();
     isFollowing = true;
-    for (const informer of others) {
+    for (const informer of [spaces, dns, ownNode])
       informer.onChange({ added: schedule, updated: schedule, deleted: schedule });
-      informer.start(group);
-    }
+    allPods.onChange({ added: schedule, updated: podChanged, deleted: (pod) => podChanged(pod, undefined) });
+    for (const informer of others) informer.start(group);
     schedule();
   };
   known.onChange(
@@ -93,6 +161,35 @@ export function keepPolicies(
 }
 
 const retryMs = 5_000;
+
+const tooLarge = `the policies of its namespace need more than ${namespaceSizeMax} rules and addresses; use fewer policies or selectors`;
+
+/** Everything about a pod that can change and matters to policies. */
+function policyView(pod: Pod): readonly unknown[] {
+  return [pod.metadata.uid, pod.metadata.labels, pod.spec.nodeName, isTerminating(pod), podAddresses(pod)];
+}
+
+function peerAddresses(compiled: readonly CompiledPolicies[]): ReadonlySet<string> {
+  return new Set(
+    compiled.flatMap(({ index, peers, input }) =>
+      index.list(peers).map(({ address }) => ipText(address, input.family)),
+    ),
+  );
+}
+
+/** Returns a function that records a Warning, once for each reason and version of a policy. */
+function warnOncePerPolicy(events: EventRecorder): (policy: NetworkPolicy, reason: string, message: string) => void {
+  const recorded = new WeakMap<NetworkPolicy, readonly string[]>();
+  return (policy, reason, message) => {
+    const reasons = recorded.get(policy) ?? [];
+    if (reasons.includes(reason)) return;
+    recorded.set(policy, [...reasons, reason]);
+    events.record(
+      { ...policy, apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' },
+      { type: 'Warning', reason, message },
+    );
+  };
+}
 
 const dnsNamespace = 'kube-system';
 

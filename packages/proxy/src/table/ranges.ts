@@ -6,6 +6,11 @@ export interface Range {
   readonly last: bigint;
 }
 
+export const allAddresses: Readonly<Record<IpFamily, Range>> = {
+  IPv4: { first: 0n, last: (1n << 32n) - 1n },
+  IPv6: { first: 0n, last: (1n << 128n) - 1n },
+};
+
 /** The same numbers as ranges that neither overlap nor touch, in order. */
 export function merged(ranges: readonly Range[]): readonly Range[] {
   const result: Range[] = [];

@@ -1,0 +1,97 @@
+/** The part of a NetworkPolicy's meaning that does not depend on pods. It is computed once for each version of the policy. */
+import {
+  type LabelRequirements,
+  type NetworkPolicy,
+  type NetworkPolicyPeer,
+  type NetworkPolicyPort,
+  requirementsOf,
+} from '@flotilla/api';
+import type { IpFamily } from '@flotilla/base';
+import { type Range, addressRanges, merged, without } from '../table/ranges.ts';
+
+export const directions = ['ingress', 'egress'] as const;
+export type Direction = (typeof directions)[number];
+
+/** A packet matches a rule if one of the rule's peers and one of its ports match. */
+export interface ParsedRule {
+  /** The addresses of all `ipBlock` peers; undefined if the rule has no peers, and so allows all. */
+  readonly blocks: readonly Range[] | undefined;
+  readonly selectors: readonly PeerSelector[];
+  /** Undefined if the rule allows all ports of all protocols. */
+  readonly ports: ParsedPorts | undefined;
+}
+
+interface PeerSelector {
+  /** Undefined for the policy's own namespace. */
+  readonly namespaces: LabelRequirements | undefined;
+  readonly pods: LabelRequirements;
+}
+
+export interface ParsedPorts {
+  /** Protocol → its port ranges. */
+  readonly numbered: ReadonlyMap<string, readonly Range[]>;
+  /** For example `TCP/http`. */
+  readonly named: readonly string[];
+}
+
+export function isolates({ spec: { policyTypes = ['Ingress'] } }: NetworkPolicy, direction: Direction): boolean {
+  return policyTypes.includes(direction === 'ingress' ? 'Ingress' : 'Egress');
+}
+
+const known = new WeakMap<NetworkPolicy, Map<string, readonly ParsedRule[]>>();
+
+export function parseRules(policy: NetworkPolicy, direction: Direction, family: IpFamily): readonly ParsedRule[] {
+  const parsed = known.get(policy) ?? new Map<string, readonly ParsedRule[]>();
+  known.set(policy, parsed);
+  const { ingress = [], egress = [] } = policy.spec;
+  const rules =
+    parsed.get(`${direction} ${family}`) ??
+    (direction === 'ingress'
+      ? ingress.map(({ from, ports }) => parseRule(from, ports, family))
+      : egress.map(({ to, ports }) => parseRule(to, ports, family)));
+  parsed.set(`${direction} ${family}`, rules);
+  return rules;
+}
+
+const allowsAll: ParsedRule = { blocks: undefined, selectors: [], ports: undefined };
+
+function parseRule(
+  peers: readonly NetworkPolicyPeer[] = [],
+  ports: readonly NetworkPolicyPort[] = [],
+  family: IpFamily,
+): ParsedRule {
+  if (peers.length === 0 && ports.length === 0) return allowsAll;
+  const blocks = peers.flatMap(({ ipBlock }) => {
+    if (!ipBlock) return [];
+    const excepted = (ipBlock.except ?? []).flatMap((cidr) => addressRanges(cidr, family));
+    return addressRanges(ipBlock.cidr, family).flatMap((whole) => without(whole, excepted));
+  });
+  return {
+    blocks: peers.length === 0 ? undefined : merged(blocks),
+    selectors: peers
+      .filter(({ ipBlock }) => !ipBlock)
+      .map(({ namespaceSelector, podSelector }) => ({
+        namespaces: namespaceSelector && requirementsOf(namespaceSelector),
+        pods: requirementsOf(podSelector ?? {}),
+      })),
+    ports: ports.length === 0 ? undefined : parsePorts(ports),
+  };
+}
+
+function parsePorts(ports: readonly NetworkPolicyPort[]): ParsedPorts {
+  const numbered = new Map<string, Range[]>();
+  const named = new Set<string>();
+  for (const { protocol = 'TCP', port, endPort } of ports) {
+    if (typeof port === 'string') {
+      named.add(`${protocol}/${port}`);
+      continue;
+    }
+    const ranges = numbered.get(protocol) ?? [];
+    numbered.set(protocol, ranges);
+    ranges.push({ first: BigInt(port ?? 0), last: BigInt(endPort ?? port ?? 65_535) });
+  }
+  return {
+    numbered: new Map([...numbered].map(([protocol, ranges]) => [protocol, merged(ranges)])),
+    named: [...named],
+  };
+}
