@@ -245,6 +245,14 @@ export { queryFlag } from './query-flag.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
 export { byVersion, isStorageVersion, servedColumns, servedSubresources, servesVerb } from './served-version.ts';
 export { addressHolder, enforcedLevel, heldAddresses, serviceAddresses } from './service/address-holders.ts';
+export {
+  type ExternalIpRules,
+  collectClusterIps,
+  externalIpAllowList,
+  judgeExternalIps,
+  parseAllowList,
+  requestedExternalIps,
+} from './service/external-ips.ts';
 export { internalAddressOf, probeAddressIn } from './service/node-addresses.ts';
 export { namedPort, portEndpoints } from './service/port-endpoints.ts';
 export type { PortEndpoint } from './service/port-endpoints.ts';

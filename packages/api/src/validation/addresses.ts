@@ -59,7 +59,7 @@ export function ipErrors(field: string, ip: string): readonly FieldError[] {
 
 /**
  * Errors of an address to which traffic is sent. Those of the machine itself pass, unlike in Kubernetes: pods of the process runtime have
- * addresses of their own in 127.0.0.0/8.
+ * addresses of their own in 127.0.0.0/8. The API server of any other cluster rejects them in `externalIPs`.
  */
 export function endpointIpErrors(field: string, ip: string): readonly FieldError[] {
   if (isIP(ip) === 0) return [invalid(field, ip, 'must be a valid IP address')];

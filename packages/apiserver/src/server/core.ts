@@ -1,6 +1,13 @@
 /** The parts of the API server that do not depend on a protocol: storage, access control, the registry and its extensions. */
 import { setMaxListeners } from 'node:events';
-import { type LiveKinds, type Resource, builtinKinds, liveKinds } from '@flotilla/api';
+import {
+  type LiveKinds,
+  type Resource,
+  builtinKinds,
+  liveKinds,
+  type Service,
+  services as serviceKind,
+} from '@flotilla/api';
 import {
   type Clock,
   type Logger,
@@ -18,11 +25,13 @@ import { clusterReaders } from '../admission/cluster-reader.ts';
 import { admissionMetrics } from '../admission/metrics.ts';
 import type { ClusterReader } from '../admission/plugin.ts';
 import { chosenPlugins } from '../admission/plugins/order.ts';
+import { serviceIsolation } from '../admission/plugins/service-isolation.ts';
 import { type AggregatedApis, createAggregatedApis } from '../aggregation/aggregated-apis.ts';
 import type { Authorizer } from '../authorization/authorizer.ts';
 import { type Freshness, createFreshRevision, createFreshness } from '../cache/freshness.ts';
 import { type KindCaches, createKindCaches } from '../cache/kind-caches.ts';
 import { createStoreWatch } from '../cache/store-watch.ts';
+import { objectOf } from '../cache/version.ts';
 import { type CustomResources, serveCustomResources } from '../custom/custom-resources.ts';
 import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
 import { type ClusterDial, dialDirect } from '../egress/dial.ts';
@@ -200,15 +209,24 @@ function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logg
 }
 
 function createResources(
-  { serviceNodePortRange: nodePortRange = '30000-32767' }: ApiServerOptions,
+  { serviceNodePortRange: nodePortRange = '30000-32767', admissionPlugins }: ApiServerOptions,
   { kinds, serviceRanges, client, storeWatch, caches, freshness, clock, randomness, logger }: Settings & Storage,
   admission: Admission,
 ): Resources {
+  const servicesOnNodes = (): readonly Service[] => {
+    if (admissionPlugins?.enabled.includes(serviceIsolation.name) !== true) return [];
+    const all = caches
+      .of(serviceKind.resource)
+      .list('', () => true)
+      .map((version) => objectOf(version) as Service);
+    return all.filter(({ spec }) => spec.type === 'LoadBalancer' || spec.externalIPs !== undefined);
+  };
   const services = serviceAllocator({
     client,
     storeWatch,
     ownRanges: serviceRanges,
     nodePortRange,
+    servicesOnNodes,
     clock,
     randomness,
     logger,

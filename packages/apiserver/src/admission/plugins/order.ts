@@ -32,6 +32,7 @@ import { resourceQuota } from './resource-quota/index.ts';
 import { type RoleRights, roleGrants } from './role-grants.ts';
 import { runtimeClass } from './runtime-class.ts';
 import { type AccountDependencies, serviceAccount } from './service-account.ts';
+import { serviceIsolation } from './service-isolation.ts';
 import { storageObjectInUseProtection } from './storage-object-in-use-protection.ts';
 import { taintNodesByCondition } from './taint-nodes-by-condition.ts';
 import { mutatingPolicies } from '../policy/mutating.ts';
@@ -56,7 +57,12 @@ export interface PluginChoice {
   readonly disabled: readonly string[];
 }
 
-const offByDefault = new Set(['DenyServiceExternalIPs', 'NodeIsolation', 'OwnerReferencesPermissionEnforcement']);
+const offByDefault = new Set([
+  'DenyServiceExternalIPs',
+  'NodeIsolation',
+  'OwnerReferencesPermissionEnforcement',
+  'ServiceIsolation',
+]);
 
 function allPlugins({
   clock,
@@ -90,6 +96,7 @@ function allPlugins({
     certificateSubjectRestriction,
     defaultIngressClass,
     denyServiceExternalIPs,
+    serviceIsolation,
     podTopologyLabels,
     mutatingPolicies(allows, kinds),
     mutatingWebhooks(allows, webhookCaller('admit', dial, metrics)),

@@ -1,7 +1,7 @@
 /** Allocates cluster IPs and node ports to Services. */
-import type { Clock, Logger, Randomness } from '@flotilla/base';
+import { type Clock, type Logger, type Randomness, isLoopbackAddress } from '@flotilla/base';
 import type { EtcdClient, Operation } from '@flotilla/etcd-client';
-import type { KubeObject, Service } from '@flotilla/api';
+import { type KubeObject, type Service, invalidField, invalidObject, services } from '@flotilla/api';
 import type { StoreWatch } from '../../cache/store-watch.ts';
 import { type Behavior, type Plan, plainBehavior } from '../behavior.ts';
 import type { Registry } from '../registry.ts';
@@ -12,7 +12,7 @@ import { checkFamilies } from './families.ts';
 import { ensureOwnRange, keepRanges } from './keep-ranges.ts';
 import { portRange, serviceNodePorts } from './node-ports.ts';
 import { moveServicesIntoRanges, nodePortsPrefix } from './repair.ts';
-import { reservations } from './reservations.ts';
+import { type Reservations, reservations } from './reservations.ts';
 
 export interface ServiceAllocatorOptions {
   readonly client: EtcdClient;
@@ -21,6 +21,8 @@ export interface ServiceAllocatorOptions {
   readonly ownRanges: readonly AddressRange[];
   /** E.g. `30000-32767`. */
   readonly nodePortRange: string;
+  /** Returns the Services whose own ports may be served at the nodes' addresses. No such port is drawn as a node port while others are free. */
+  readonly servicesOnNodes: () => readonly Service[];
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
@@ -38,16 +40,25 @@ export interface ServiceAllocator {
 export function serviceAllocator(options: ServiceAllocatorOptions): ServiceAllocator {
   const { client, ownRanges, nodePortRange, randomness } = options;
   const ports = reservations({ client, prefix: nodePortsPrefix, randomness });
+  const range = portRange(nodePortRange);
+  const onLoopback = ownRanges.some(({ cidr }) => isLoopbackAddress(cidr.split('/')[0] ?? ''));
   const configured = ownRanges.map(({ family }) => family);
   let settle = (): void => undefined;
   const prepared = new Promise<void>((resolve) => (settle = resolve));
   if (ownRanges.length === 0) settle();
   return {
     behavior: {
-      ...serviceBehavior([
-        serviceAddresses({ ...options, prepared }),
-        serviceNodePorts(portRange(nodePortRange), ports),
-      ]),
+      ...serviceBehavior(
+        [
+          serviceAddresses({ ...options, prepared }),
+          {
+            ...serviceNodePorts(range, ports),
+            allocate: (...request) =>
+              serviceNodePorts(range, avoidingPorts(ports, options.servicesOnNodes)).allocate(...request),
+          },
+        ],
+        { onLoopback },
+      ),
       checkFirst: (object, old) => checkFamilies(object as Service, { old: old as Service, configured }),
     },
     async prepare(registry, context) {
@@ -60,6 +71,34 @@ export function serviceAllocator(options: ServiceAllocatorOptions): ServiceAlloc
   };
 }
 
+/** The same reservations for one write, which prefer to draw a port that none of the Services has. */
+function avoidingPorts(ports: Reservations, listServices: () => readonly Service[]): Reservations {
+  let avoided: ReadonlySet<string> | undefined;
+  return {
+    ...ports,
+    async draw(candidates, options) {
+      avoided ??= new Set(listServices().flatMap(({ spec }) => (spec.ports ?? []).map(({ port }) => String(port))));
+      const has = (port: string): boolean => avoided?.has(port) === true || options.except?.has(port) === true;
+      return (await ports.draw(candidates, { ...options, except: { has } })) ?? ports.draw(candidates, options);
+    },
+  };
+}
+
+/**
+ * Kubernetes rejects these addresses in every cluster. A Service that an earlier version stored with one can still be updated.
+ * @throws ApiError Invalid
+ */
+function rejectLoopbackExternalIps({ metadata, spec }: Service, old: Service | undefined): void {
+  const known = new Set(old?.spec.externalIPs);
+  const detail = 'may not be in the loopback range (127.0.0.0/8, ::1/128)';
+  const errors = (spec.externalIPs ?? []).flatMap((address, index) =>
+    !known.has(address) && isLoopbackAddress(address)
+      ? [invalidField(`spec.externalIPs[${index}]`, address, detail)]
+      : [],
+  );
+  if (errors.length > 0) throw invalidObject(services, metadata.name, errors);
+}
+
 /** Allocates one type of resource to Services. */
 export interface Allocator {
   allocate(service: Service, old: Service | undefined, signal: AbortSignal): Promise<Plan>;
@@ -69,11 +108,13 @@ export interface Allocator {
 /**
  * A cluster IP or node port is allocated in the transaction that needs it, and released in the one that deletes the
  * Service or changes its type.
+ * @param onLoopback whether pods and Services have loopback addresses, as under the process runtime
  */
-function serviceBehavior(allocators: readonly Allocator[]): Behavior {
+function serviceBehavior(allocators: readonly Allocator[], { onLoopback }: { readonly onLoopback: boolean }): Behavior {
   return {
     ...plainBehavior,
     async plan(object, old, signal) {
+      if (!onLoopback) rejectLoopbackExternalIps(object as Service, old as Service | undefined);
       let plan: Plan = { object, guards: [], operations: [] };
       for (const one of allocators) {
         const next = await one.allocate(plan.object as Service, old as Service | undefined, signal);

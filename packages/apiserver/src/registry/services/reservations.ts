@@ -16,7 +16,7 @@ export interface Candidates {
 
 export interface DrawOptions {
   /** Free things that must not be drawn. */
-  readonly except?: ReadonlySet<string>;
+  readonly except?: Pick<ReadonlySet<string>, 'has'>;
   readonly signal: AbortSignal;
 }
 

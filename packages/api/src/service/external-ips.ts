@@ -1,0 +1,96 @@
+/**
+ * Decides which `externalIPs` of a Service are served. A proxy sends all traffic for such an address to the Service's pods, so an
+ * unrestricted list would let any writer of a Service intercept any address (CVE-2020-8554).
+ */
+import { type IpRange, ipFamilyOf, ipNumber, isLoopbackAddress, parseIpRange, shortIpv6 } from '@flotilla/base';
+import type { ConfigMap, Service } from '../object.ts';
+
+/** The ConfigMap with the administrator's allow list. Each key is a namespace, and each value lists addresses and CIDRs. */
+export const externalIpAllowList = { namespace: 'kube-system', name: 'flotilla-external-ips' } as const;
+
+/** The key for all namespaces. The name of a namespace can't contain a dot. */
+const allNamespaces = 'all.namespaces';
+
+export interface AllowList {
+  /** Key → its ranges. */
+  readonly ranges: ReadonlyMap<string, readonly IpRange[]>;
+  /** The entries that are neither an address nor a CIDR. They allow nothing. */
+  readonly malformed: readonly string[];
+}
+
+/** @param configMap the ConfigMap `externalIpAllowList`; undefined if it does not exist, which allows nothing */
+export function parseAllowList(configMap: Pick<ConfigMap, 'data'> | undefined): AllowList {
+  const malformed: string[] = [];
+  const parse = (entry: string): IpRange | readonly [] => {
+    const range = parseIpRange(entry.includes('/') ? entry : `${entry}/${ipFamilyOf(entry) === 'IPv4' ? 32 : 128}`);
+    if (!range) malformed.push(entry);
+    return range ?? [];
+  };
+  const ranges = Object.entries(configMap?.data ?? {}).map(
+    ([key, text]) => [key, (text.match(/[^\s,]+/gu) ?? []).flatMap(parse)] as const,
+  );
+  return { ranges: new Map(ranges), malformed };
+}
+
+export interface ExternalIpRules {
+  /** Undefined for a cluster that needs no allow list. */
+  readonly allowList: AllowList | undefined;
+  readonly podRanges: readonly IpRange[];
+  /** The cluster IPs of all Services. */
+  readonly clusterIps: ReadonlySet<string>;
+}
+
+export interface ExternalIpVerdict {
+  /** In canonical form, each once. */
+  readonly served: readonly string[];
+  /** For the Service's writer: one sentence for each reason why addresses are not served. */
+  readonly problems: readonly string[];
+}
+
+/** A Service without a cluster IP has no served address and no problem: the API server warns that the field is ignored. */
+export function judgeExternalIps(service: Service, rules: ExternalIpRules): ExternalIpVerdict {
+  const { namespace = '' } = service.metadata;
+  const served: string[] = [];
+  const refused = new Map<string, string[]>();
+  for (const address of requestedExternalIps(service)) {
+    const reason = refusalReason(address, namespace, rules);
+    if (reason === undefined) served.push(address);
+    else if (refused.has(reason)) refused.get(reason)?.push(address);
+    else refused.set(reason, [address]);
+  }
+  const problems = [...refused].map(([reason, addresses]) => {
+    const more = addresses.length > 3 ? ` and ${addresses.length - 3} more` : '';
+    return `spec.externalIPs: ${addresses.slice(0, 3).join(', ')}${more} will not be served: ${reason}`;
+  });
+  return { served, problems };
+}
+
+/** The external IPs in canonical form, each once. Empty for a Service without a cluster IP. */
+export function requestedExternalIps({ spec: { type, clusterIP, externalIPs = [] } }: Service): readonly string[] {
+  return type === 'ExternalName' || clusterIP === 'None' ? [] : [...new Set(externalIPs.map(shortIpv6))];
+}
+
+/** The value of `ExternalIpRules.clusterIps`. */
+export function collectClusterIps(services: readonly Service[]): ReadonlySet<string> {
+  return new Set(
+    services.flatMap(({ spec: { clusterIP = '', clusterIPs = [clusterIP] } }) => clusterIPs.map(shortIpv6)),
+  );
+}
+
+function refusalReason(
+  address: string,
+  namespace: string,
+  { allowList, podRanges, clusterIps }: ExternalIpRules,
+): string | undefined {
+  const [family, number = -1n] = [ipFamilyOf(address), ipNumber(address)];
+  const isIn = (ranges: readonly IpRange[] = []): boolean =>
+    ranges.some((range) => range.family === family && range.first <= number && number <= range.last);
+  if (clusterIps.has(address)) return 'a cluster IP belongs to its own Service';
+  if (isIn(podRanges)) return 'the pod network belongs to pods';
+  if (!allowList) return undefined;
+  if (isIn(allowList.ranges.get(namespace)) || isIn(allowList.ranges.get(allNamespaces))) {
+    return isLoopbackAddress(address) ? 'a loopback address belongs to each machine' : undefined;
+  }
+  const command = `kubectl edit configmap -n ${externalIpAllowList.namespace} ${externalIpAllowList.name}`;
+  return `an administrator must first allow each address, by listing it under the data key "${namespace}" with "${command}"`;
+}

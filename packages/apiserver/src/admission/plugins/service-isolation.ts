@@ -1,0 +1,155 @@
+/**
+ * Keeps a Service from taking the traffic of another namespace, in a cluster whose nodes serve load balancers at their own addresses and
+ * serve `externalIPs` from an allow list. This plugin is Flotilla's own.
+ *
+ * An address and port belongs to the namespace that used it first. A proxy can't tell who was first, because the older Service may have
+ * been edited later. So the later write is rejected here.
+ */
+import {
+  type ConfigMap,
+  type ExternalIpRules,
+  type Service,
+  collectClusterIps,
+  configMaps,
+  externalIpAllowList,
+  hasNodePorts,
+  judgeExternalIps,
+  nodes,
+  parseAllowList,
+  requestedExternalIps,
+  services,
+} from '@flotilla/api';
+import { ipNumber, parseIpRange, shortIpv6 } from '@flotilla/base';
+import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, rejection } from '../plugin.ts';
+
+export const serviceIsolation: AdmissionPlugin = {
+  name: 'ServiceIsolation',
+  resources: ['services', 'configmaps'],
+  async validate(attributes, cluster) {
+    if (attributes.resource.resource === 'configmaps') return checkAllowList(attributes);
+    const service = attributes.object as Service;
+    if (!writesSpec(attributes) || requestedExternalIps(service).length === 0) return;
+    const { rules } = await readCluster(cluster);
+    for (const problem of judgeExternalIps(service, rules).problems) attributes.warn(problem);
+  },
+  // Only this step sees the node ports that the server has chosen.
+  async reserve(attributes, after, cluster) {
+    const service = after as Service | undefined;
+    if (attributes.resource.resource !== 'services' || !service || !writesSpec(attributes)) return undefined;
+    if (!hasNodePorts(service.spec) && requestedExternalIps(service).length === 0) return undefined;
+    const conflict = findConflict(service, attributes.current as Service | undefined, await readCluster(cluster));
+    if (conflict !== undefined) throw rejection(attributes, conflict);
+    return undefined;
+  },
+};
+
+function writesSpec({ operation, subresource }: AdmissionAttributes): boolean {
+  return operation !== 'DELETE' && subresource === '';
+}
+
+function checkAllowList(attributes: AdmissionAttributes): void {
+  const { namespace, name, object } = attributes;
+  if (namespace !== externalIpAllowList.namespace || name !== externalIpAllowList.name || !writesSpec(attributes))
+    return;
+  const [entry] = parseAllowList(object as ConfigMap).malformed;
+  if (entry === undefined) return;
+  throw rejection(
+    attributes,
+    `"${entry}" is neither an IP address nor a CIDR; write a value such as "192.0.2.7, 198.51.100.0/28"`,
+  );
+}
+
+interface ClusterState {
+  readonly services: readonly Service[];
+  readonly nodeAddresses: ReadonlySet<string>;
+  readonly rules: ExternalIpRules;
+}
+
+async function readCluster(cluster: ClusterReader): Promise<ClusterState> {
+  const [allServices, allNodes, allowList] = await Promise.all([
+    cluster.list(services),
+    cluster.list(nodes),
+    cluster.get(configMaps, externalIpAllowList.name, externalIpAllowList.namespace),
+  ]);
+  const addresses = allNodes.flatMap(({ status }) => status?.addresses ?? []).map(({ address }) => shortIpv6(address));
+  return {
+    services: allServices,
+    nodeAddresses: new Set(addresses.filter((address) => ipNumber(address) !== undefined)),
+    rules: {
+      allowList: parseAllowList(allowList),
+      podRanges: allNodes.flatMap(({ spec }) => spec.podCIDRs ?? []).flatMap((cidr) => parseIpRange(cidr) ?? []),
+      clusterIps: collectClusterIps(allServices),
+    },
+  };
+}
+
+/** A Service uses each of the ports at each of the addresses. */
+interface Claim {
+  readonly use: 'load balancer port' | 'node port' | 'port of an external IP';
+  readonly addresses: ReadonlySet<string>;
+  /** For example `80/TCP`. */
+  readonly ports: ReadonlySet<string>;
+}
+
+/** Returns one claim for each use, always in the same order. */
+function listClaims(
+  { spec }: Service,
+  externalIps: readonly string[],
+  nodeAddresses: ReadonlySet<string>,
+): readonly Claim[] {
+  const { ports = [], healthCheckNodePort, type, loadBalancerClass } = spec;
+  const ownPorts = new Set(ports.map(({ port, protocol = 'TCP' }) => `${port}/${protocol}`));
+  const nodePorts = [...ports, { nodePort: healthCheckNodePort, protocol: 'TCP' }].flatMap(
+    ({ nodePort, protocol = 'TCP' }) => (nodePort && hasNodePorts(spec) ? [`${nodePort}/${protocol}`] : []),
+  );
+  const isOnNodes = type === 'LoadBalancer' && loadBalancerClass === undefined;
+  return [
+    { use: 'load balancer port', addresses: nodeAddresses, ports: isOnNodes ? ownPorts : new Set() },
+    { use: 'node port', addresses: nodeAddresses, ports: new Set(nodePorts) },
+    { use: 'port of an external IP', addresses: new Set(externalIps), ports: ownPorts },
+  ];
+}
+
+/** Only what the write adds can conflict, so a Service that already shares a port can still be updated. */
+function findConflict(
+  service: Service,
+  old: Service | undefined,
+  { services: all, nodeAddresses, rules }: ClusterState,
+): string | undefined {
+  const before = old ? listClaims(old, requestedExternalIps(old), nodeAddresses) : [];
+  const added = listClaims(service, requestedExternalIps(service), nodeAddresses)
+    .flatMap((claim, i) => [
+      { ...claim, addresses: difference(claim.addresses, before[i]?.addresses) },
+      { ...claim, ports: difference(claim.ports, before[i]?.ports) },
+    ])
+    .filter(({ addresses, ports }) => addresses.size > 0 && ports.size > 0);
+  if (added.length === 0) return undefined;
+  for (const other of all) {
+    const { namespace, name } = other.metadata;
+    if (namespace === service.metadata.namespace || (!hasNodePorts(other.spec) && !other.spec.externalIPs)) continue;
+    for (const held of listClaims(other, judgeExternalIps(other, rules).served, nodeAddresses)) {
+      // The load balancer controller decides between two load balancers, and lets the later one wait for the port.
+      const rivals = added.filter(({ use }) => use !== 'load balancer port' || held.use !== use);
+      const shared = rivals.map((claim) => describeOverlap(claim, held)).find((text) => text !== undefined);
+      if (shared !== undefined)
+        return `${shared} is already a ${held.use} of Service ${namespace}/${name}; choose another port`;
+    }
+  }
+  return undefined;
+}
+
+function describeOverlap(claim: Claim, held: Claim): string | undefined {
+  const port = findCommon(claim.ports, held.ports);
+  const address = port === undefined ? undefined : findCommon(claim.addresses, held.addresses);
+  return address === undefined ? undefined : `port ${port} of ${address}`;
+}
+
+/** Takes time in proportion to the smaller set. */
+function findCommon(a: ReadonlySet<string>, b: ReadonlySet<string>): string | undefined {
+  const [smaller, larger] = a.size < b.size ? [a, b] : [b, a];
+  return [...smaller].find((member) => larger.has(member));
+}
+
+function difference(all: ReadonlySet<string>, excepted: ReadonlySet<string> | undefined): ReadonlySet<string> {
+  return new Set([...all].filter((member) => excepted?.has(member) !== true));
+}
