@@ -33,29 +33,33 @@ export function sharedAddressBalancers(
 ): LoadBalancers {
   /** Service → the ports that it got in this term; its status may not show them yet. */
   const given = new Map<string, readonly string[]>();
+  /** A port that the status lists is held even if the spec has dropped it: the proxies serve it again as soon as the spec has it back. */
   const heldBy = (service: Service): readonly string[] => {
     if (service.spec.type !== 'LoadBalancer' || service.spec.loadBalancerClass !== undefined) return [];
-    const listed = new Set(
-      given.get(keyOf(service)) ?? service.status?.loadBalancer?.ingress?.[0]?.ports?.map(portName),
-    );
-    return portsOf(service)
-      .map(portName)
-      .filter((port) => listed.has(port));
+    const listed = service.status?.loadBalancer?.ingress?.[0]?.ports?.map(portName) ?? [];
+    return [...listed, ...(given.get(keyOf(service)) ?? [])];
   };
 
   return {
     list: () => Promise.resolve([...given.keys()]),
     async ensure(service, nodes) {
       const ports = portsOf(service);
+      const wanted = new Set(ports.map(portName));
+      const earlier = given.get(keyOf(service));
+      if (earlier)
+        given.set(
+          keyOf(service),
+          earlier.filter((port) => wanted.has(port)),
+        );
       const others = services().filter((other) => keyOf(other) !== keyOf(service));
       const holders = new Map(others.flatMap((other) => heldBy(other).map((port) => [port, other] as const)));
-      for (const port of ports.map(portName)) {
+      for (const port of wanted) {
         if (reservedPorts.includes(port)) throw portTaken(port, 'Flotilla itself');
         const holder = holders.get(port);
         if (holder) throw portTaken(port, `Service ${keyOf(holder)}`);
       }
       const addresses = addressesOf(service, nodes);
-      given.set(keyOf(service), ports.map(portName));
+      given.set(keyOf(service), [...wanted]);
       return addresses.map((ip) => ({ ip, ipMode, ports }));
     },
     async remove(key) {

@@ -6,6 +6,7 @@ import {
   type EndpointSlice,
   type Node,
   type Service,
+  type coreV1,
   deepEqual,
   endpointSlices,
   internalAddressOf,
@@ -82,12 +83,23 @@ async function ensure(
     signal.throwIfAborted();
     recorder.record(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message: messageOf(error) });
   });
-  if (!ingress) return false;
-  if (deepEqual(ingress, service.status?.loadBalancer?.ingress ?? [])) return true;
-  const status = { ...service.status, loadBalancer: { ingress } };
+  const next = ingress ?? withoutDroppedPorts(service);
+  if (deepEqual(next, service.status?.loadBalancer?.ingress ?? [])) return ingress !== undefined;
+  const status = { ...service.status, loadBalancer: { ingress: next } };
   await client.resource(services).updateStatus({ ...service, status }, { signal });
+  if (!ingress) return false;
   recorder.record(service, { type: 'Normal', reason: 'EnsuredLoadBalancer', message: 'Ensured load balancer' });
   return true;
+}
+
+/** The status without the ports that the spec no longer has. They are then free for other Services, even if the new ones are refused. */
+function withoutDroppedPorts({ spec, status }: Service): readonly coreV1.LoadBalancerIngress[] {
+  const wanted = new Set(spec.ports?.map(({ port, protocol = 'TCP' }) => `${port}/${protocol}`));
+  return (status?.loadBalancer?.ingress ?? []).flatMap((entry) => {
+    if (!entry.ports?.length) return [entry];
+    const ports = entry.ports.filter(({ port, protocol }) => wanted.has(`${port}/${protocol}`));
+    return ports.length > 0 ? [{ ...entry, ports }] : [];
+  });
 }
 
 /** A service with a class gets its load balancer from another program. */

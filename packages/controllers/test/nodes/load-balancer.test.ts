@@ -123,3 +123,22 @@ t.test("without a cloud, a load balancer is its ports on the nodes' addresses, a
   await cluster.run(11_000, 1000);
   t.equal((await ingressOf('second')).length, 2, 'a port that is given up goes to the next Service');
 });
+
+t.test('a Service that gave up a port does not get it back from its next owner', async (t) => {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.close());
+  await cluster.startControllers({ cloud: localCloud('127.12.0.0/16', ['6443/TCP']) });
+  const movePort = async (port: number): Promise<void> => {
+    const patch = { type: 'application/merge-patch+json', body: { spec: { ports: [{ port }] } } } as const;
+    await cluster.client.resource(services).patch({ namespace: 'default', name: 'older' }, patch);
+    await cluster.run(500);
+  };
+  await create(cluster, 'older', { loadBalancerIP: '127.0.0.1', ports: [{ port: 80 }] });
+  await cluster.run(500);
+  // The new port is refused, which must not leave the old one in the status.
+  await movePort(6443);
+  await create(cluster, 'next', { loadBalancerIP: '127.0.0.1', ports: [{ port: 80 }] });
+  await cluster.run(500);
+  await movePort(80);
+  t.same(await addresses(cluster), { older: undefined, next: '127.0.0.1' });
+});
