@@ -325,6 +325,49 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.askUntil(place(nodeAddress, 8083), isRefused);
       t.match(await node.askUntil(place('127.0.0.1', 8084), isFrom(near, '127.0.0.1')), /^127\.0\.0\.1 /);
     },
+    async 'no Service takes a port from a program of the machine, and its owner is told'(t, { node, outside }) {
+      const programs = [
+        place(externalAddress, 2222),
+        place('0.0.0.0', 2223),
+        place('::', 2224),
+        { transport: 'UDP', host: externalAddress, port: 2225 },
+      ] as const;
+      for (const program of [...programs, place(nodeAddress, 30_022), place('127.0.0.1', 2226)])
+        await node.follow({ what: 'serve', place: program });
+      const ports = [...programs, place(externalAddress, 2226)].map(({ transport, port }) => ({
+        name: `p${port}`,
+        protocol: transport,
+        port,
+        ...(port === 2222 && { nodePort: 30_022 }),
+      }));
+      const spec = { type: 'NodePort', clusterIP: '10.96.1.40', externalIPs: [externalAddress], ports };
+      await make(node, { name: 'greedy', spec, endpoints: [far[0]] });
+      // A program that listens at another address leaves the port free.
+      await outside.askUntil(place(externalAddress, 2226), isFrom(far[0]));
+      for (const program of [...programs, place(nodeAddress, 30_022)]) {
+        const host = program.port === 30_022 ? nodeAddress : externalAddress;
+        const answer = await outside.askUntil({ ...program, host }, isFrom(program.host, far[0]));
+        t.equal(answer.split(' ')[0], program.host, `${program.transport} ${program.port}`);
+      }
+      while (!((await node.follow({ what: 'events' })) as string[]).includes('PortInUse')) await sleep(20);
+      if (mode === 'userspace') return;
+      // A program that starts later gets its port.
+      await node.follow({ what: 'serve', place: place(externalAddress, 2226) });
+      await outside.askUntil(place(externalAddress, 2226), isFrom(externalAddress));
+    },
+    async "an external IP takes no pod's address and no cluster IP"(t, { node }) {
+      await make(node, { name: 'victim', spec: { clusterIP: '10.96.1.41', ports: [tcp()] }, endpoints: [far[1]] });
+      const spec = {
+        clusterIP: '10.96.1.42',
+        externalIPs: [far[1], '10.96.1.41'],
+        ports: [tcp({ port: endpointPort })],
+      };
+      await make(node, { name: 'interceptor', spec, endpoints: [near] });
+      await node.askUntil(place(spec.clusterIP, endpointPort), isFrom(near));
+      t.ok(isFrom(far[1])(await node.askUntil(place(far[1], endpointPort), isFrom(near, ...far))));
+      t.ok(isRefused(await node.askUntil(place('10.96.1.41', endpointPort), (answer) => answer !== 'silence')));
+      while (!((await node.follow({ what: 'events' })) as string[]).includes('ExternalIPNotServed')) await sleep(20);
+    },
     async 'a datagram from port 0 harms nobody'(t, { node }) {
       const missing = missingTools('python3');
       if (missing) return t.plan(0, `SKIP ${missing}`);

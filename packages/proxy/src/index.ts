@@ -1,4 +1,6 @@
 /** Service load balancing and network policies of a node. */
+export { readBoundPorts } from './machine-sockets.ts';
+export { createPortClashes } from './port-clashes.ts';
 export { proxyModeOf, proxyOptions } from './options.ts';
 export { type PolicyInput, compilePolicies } from './policy/compile-policies.ts';
 export { createPolicyLoader } from './policy/policy-loader.ts';

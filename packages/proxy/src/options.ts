@@ -18,6 +18,16 @@ export const proxyOptions = {
     default: false,
     help: 'Serve LoadBalancer Services at --nodeport-addresses; the controller manager needs this flag too',
   },
+  'reserved-node-ports': {
+    kind: 'list',
+    default: [],
+    help: "Ports of this machine's addresses that no Service gets even while nothing listens there, such as 6443/TCP",
+  },
+  'external-ip-allow-list': {
+    kind: 'boolean',
+    default: false,
+    help: 'Serve only the externalIPs that the ConfigMap kube-system/flotilla-external-ips allows',
+  },
   'cluster-only': {
     kind: 'boolean',
     default: false,

@@ -22,16 +22,17 @@ import {
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { createTableKeeper } from '@flotilla/linux';
-import { type Dataplane, type RouteNotices, withLocalhostIn } from './table/dataplane.ts';
-import { createHealthServers, healthChecks } from './health-checks.ts';
+import { type Dataplane, type Denial, type RouteNotices, withLocalhostIn } from './table/dataplane.ts';
+import { createExternalIpFilter } from './external-ips.ts';
+import { type HealthCheck, createHealthServers, healthChecks } from './health-checks.ts';
 import { proxyMetrics } from './metrics.ts';
 import { nftablesDataplane, nftablesProblem, usableFamilies } from './nftables/dataplane.ts';
 import type { ProxyMode } from './options.ts';
 import { keepPolicies } from './policy/policies.ts';
-import { createPortClashes } from './port-clashes.ts';
+import { type PortClaim, createPortClashes } from './port-clashes.ts';
 import { keepServedStatus } from './served-status.ts';
 import { withLocalDns } from './table/local-dns.ts';
-import { type Route, type RouteTable, placeText } from './table/route.ts';
+import { type Route, type RouteTable, placeText, routeKey } from './table/route.ts';
 import { serviceTable } from './table/service-table.ts';
 import { userspaceDataplane } from './userspace/dataplane.ts';
 
@@ -56,6 +57,10 @@ export interface ProxyOptions {
   readonly hostPortNodes?: readonly string[];
   /** Whether `nodePortAddresses` serve the built-in load balancers. Default: false. */
   readonly nodeLoadBalancers?: boolean;
+  /** Ports of the machine's addresses that no Service gets even while nothing listens there, such as `6443/TCP`. Default: none. */
+  readonly reservedPorts?: readonly string[];
+  /** Whether `externalIPs` are served only if the ConfigMap `externalIpAllowList` allows them. Default: false. */
+  readonly needsExternalIpAllowList?: boolean;
   /** Nodes whose endpoints are avoided. Default: none. */
   readonly suspects?: Suspects | undefined;
   /** The address of this machine's DNS server. It ends with the proxy, so `close` sends `kube-dns` back to its listed endpoints. */
@@ -89,6 +94,10 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   }
   const group = createTaskGroup();
   const events = createEventRecorder({ client, component: 'proxy', host: nodeName, clock, logger });
+  const warnOwner = ({ owner, host, port }: PortClaim, { reason, message }: Denial): void => {
+    logger.warn('failed to open a Service port', { owner: owner.metadata.name, host, port, reason: message });
+    events.record(subjectOf(owner), { type: 'Warning', reason, message: `${placeText({ host, port })}: ${message}` });
+  };
   const notices: RouteNotices = {
     bound(route, substitute) {
       const { owner, protocol, host, port } = route;
@@ -105,11 +114,9 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       const message = `another program or cluster of this machine uses ${port}; stop it, or choose another port`;
       notices.denied(route, { reason: 'PortInUse', message });
     },
-    denied(route, { reason, message }) {
-      const { owner, host, port } = route;
-      served?.note(route, { reason, message });
-      logger.warn('failed to open a Service port', { owner: owner.metadata.name, host, port, reason: message });
-      events.record(subjectOf(owner), { type: 'Warning', reason, message: `${placeText({ host, port })}: ${message}` });
+    denied(route, denial) {
+      served?.note(route, denial);
+      warnOwner(route, denial);
     },
   };
   const families = problem === undefined ? await usableFamilies() : [];
@@ -144,7 +151,39 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     });
   }
 
-  const clashes = nodeLoadBalancers ? createPortClashes({ notices, changed: () => schedule(), clock }) : undefined;
+  const reacting = { ...common, onChange: () => schedule() };
+  const externalIps = createExternalIpFilter(group, {
+    ...reacting,
+    nodeName,
+    client,
+    clusterRanges,
+    needsAllowList: options.needsExternalIpAllowList ?? false,
+    onRefused: (service, message) =>
+      events.record(subjectOf(service), { type: 'Warning', reason: 'ExternalIPNotServed', message }),
+  });
+  const machinePorts = {
+    ...reacting,
+    reservedPorts: options.reservedPorts ?? [],
+    nodeAddresses: nodePortAddresses,
+    onDenied: warnOwner,
+  };
+  const routeClashes = createPortClashes({ ...machinePorts, servesBySockets: problem !== undefined });
+  const healthClashes = createPortClashes({ ...machinePorts, servesBySockets: true });
+  /** A host-side proxy learns of a clash when its socket fails to bind, and reports it in the Service's status. */
+  const withoutClashes = (table: RouteTable): RouteTable => {
+    const taken = routeClashes.findClashes(
+      isOutside ? [] : [...table.values()].filter(({ kind }) => kind === 'external'),
+    );
+    return taken.size === 0 ? table : new Map([...table].filter(([key]) => !taken.has(key)));
+  };
+  const withFreePorts = (checks: readonly HealthCheck[]): readonly HealthCheck[] => {
+    const claimsOf = ({ namespace, name, port }: HealthCheck): readonly PortClaim[] => {
+      const owner = informers.services.get(`${namespace}/${name}`);
+      return owner ? nodePortAddresses.map((host) => ({ protocol: 'TCP', host, port, owner })) : [];
+    };
+    const taken = healthClashes.findClashes(checks.flatMap(claimsOf));
+    return checks.filter((check) => !claimsOf(check).some((claim) => taken.has(routeKey(claim))));
+  };
   const toldOfClash = new WeakSet<Route>();
   const onClash = (loser: Route, { owner }: Route): void => {
     if (toldOfClash.has(loser)) return;
@@ -162,7 +201,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     const [node] = informers.nodes.list();
     const slices = informers.slices.list();
     return serviceTable({
-      services: informers.services.list(),
+      services: isOutside ? informers.services.list() : externalIps.apply(informers.services.list()),
       slices: localDns === undefined || group.signal.aborted ? slices : withLocalDns(slices, localDns),
       pods: podsByNode.flatMap((informer) => informer.list()),
       nodePortAddresses,
@@ -177,11 +216,12 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   };
   const apply = async (): Promise<void> => {
     const succeeded = metrics?.beginSync();
-    let table = currentTable();
-    while (clashes && (await clashes.learn(table))) table = currentTable();
+    const table = currentTable();
     served?.follow(table);
     try {
-      await dataplane.apply(clashes?.without(table) ?? table);
+      const input = { services: informers.services.list(), slices: informers.slices.list(), nodeName };
+      health.update(isOutside ? [] : withFreePorts(healthChecks(input)));
+      await dataplane.apply(withoutClashes(table));
       succeeded?.();
     } catch (error) {
       logger.warn('failed to sync Services', { reason: messageOf(error) });
@@ -189,10 +229,9 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     }
   };
   const converge = async (): Promise<void> => {
+    await externalIps.prepare(informers.services.list());
     scheduled = false;
     if (group.signal.aborted) return;
-    const input = { services: informers.services.list(), slices: informers.slices.list(), nodeName };
-    health.update(isOutside ? [] : healthChecks(input));
     await apply();
   };
   /** A burst of changes causes only one rebuild of the table. */
@@ -215,6 +254,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const close = async (): Promise<void> => {
     await group.close();
     if (localDns !== undefined && all.every((informer) => informer.hasSynced())) await apply();
+    for (const clashes of [routeClashes, healthClashes]) clashes.close();
     events.close();
     await Promise.all([dataplane.close(), health.close(), keeper.close()]);
   };

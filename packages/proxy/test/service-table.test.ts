@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { EndpointSlice, Service, ServiceSpec } from '@flotilla/api';
-import { serviceTable } from '@flotilla/proxy';
+import { serviceRuleset, serviceTable } from '@flotilla/proxy';
 
 function service(name: string, spec: ServiceSpec, created = '2026-01-01T00:00:00Z'): Service {
   const metadata = { name, namespace: 'default', uid: name, creationTimestamp: created };
@@ -259,4 +259,26 @@ t.test('a Service with very many ports is served only at its first external IPs'
   const externalIPs = Array.from({ length: 21 }, (_, i) => `192.0.2.${i + 1}`);
   const routes = table([service('web', { clusterIP: '10.96.0.1', ports, externalIPs })], []);
   t.same([routes.has('TCP 192.0.2.20:1000'), routes.has('TCP 192.0.2.21:1')], [true, false]);
+});
+
+t.test('an older Service takes no port of a shared address that its status does not list', async (t) => {
+  const listing = (port: number) => ({
+    loadBalancer: { ingress: [{ ip: '127.0.0.1', ipMode: 'VIP', ports: [{ port, protocol: 'TCP' }] }] },
+  });
+  const spec = { type: 'LoadBalancer', ports: [{ port: 80 }, { port: 81 }] };
+  const older = { ...service('older', spec), status: listing(81) };
+  const owner = { ...service('owner', spec, '2026-02-01T00:00:00Z'), status: listing(80) };
+  t.equal(table([older, owner], []).get('TCP 127.0.0.1:80')?.owner, owner);
+});
+
+t.test("session affinity is given up beyond a namespace's share of sets, and its owner is told once", async (t) => {
+  const ports = Array.from({ length: 2001 }, (_, i) => ({ name: `p${i}`, port: 1 + i }));
+  const sticky = service('sticky', { clusterIP: '10.96.0.7', sessionAffinity: 'ClientIP', ports });
+  const routes = table([sticky], [slice('sticky', { endpoints: [{ addresses: ['10.244.0.2'] }], ports })]);
+  const dropped: number[] = [];
+  const build = () =>
+    serviceRuleset(routes, { family: 'IPv4', clusterRanges: [], onAffinityDropped: ({ port }) => dropped.push(port) });
+  build();
+  t.equal(build().filter(({ sets }) => sets.size > 0).length, 2000);
+  t.same(dropped, [2001]);
 });

@@ -2,7 +2,7 @@
 import { type IpFamily, type Logger, ipFamilyOf, messageOf } from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
 import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
-import type { RouteTable } from '../table/route.ts';
+import type { Route, RouteTable } from '../table/route.ts';
 import { createDeadEndpointTable } from './dead-endpoints.ts';
 import { createNftTable, nftProblem } from './nft-table.ts';
 import { serviceRuleset, serviceTableOptions } from './service-ruleset.ts';
@@ -37,11 +37,13 @@ export function nftablesDataplane({ families, clusterRanges, keeper, notices, lo
   const guarding = Promise.all(families.map((family) => createDeadEndpointTable(family, keeper).apply([]))).catch(
     (error: unknown) => logger.warn('connections to a dead endpoint will not be retried', { reason: messageOf(error) }),
   );
+  const onAffinityDropped = (route: Route, why: string): void =>
+    notices.denied(route, { reason: 'AffinityNotServed', message: `served without session affinity: ${why}` });
   let served: RouteTable = new Map();
   return {
     async apply(routes) {
       const rulesets = tables.map(({ family, table }) =>
-        table.apply(serviceRuleset(routes, { family, clusterRanges })),
+        table.apply(serviceRuleset(routes, { family, clusterRanges, onAffinityDropped })),
       );
       await Promise.all([...rulesets, guarding]);
       for (const [key, route] of routes) {

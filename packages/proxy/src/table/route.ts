@@ -19,9 +19,9 @@ export interface Route {
   readonly owner: Service | Pod;
   /** The kind of the route's address: a cluster IP, an address for clients outside of the cluster, or a node's address for one pod. */
   readonly kind: 'cluster' | 'external' | 'host';
-  /** Whether the owner specified the address itself, in which case it may belong to something else. */
+  /** Whether the owner specified the address itself, as an external IP. It yields to all else that has the port. */
   readonly isSelfChosen?: boolean;
-  /** Whether it is a load balancer at the node's own address. It yields to all else that has the port. */
+  /** Whether it is a load balancer at the node's own address. It yields to node ports and host ports. */
   readonly isOnNode?: boolean;
   /** The endpoints for new connections. */
   readonly endpoints: readonly Endpoint[];

@@ -41,7 +41,7 @@ export interface ServiceTableInput {
   readonly nodeLoadBalancers?: boolean;
   /** Names and addresses of nodes that do not answer. Their endpoints are used only if a Service has no others. */
   readonly suspects?: ReadonlySet<string> | undefined;
-  /** Called for each load balancer on the node whose port belongs to another route. */
+  /** Called for each external IP and each load balancer on the node whose port belongs to another route. */
   readonly onClash?: (loser: Route, winner: Route) => void;
   /** Called for a Service with so many ports that only some of its endpoints or external IPs are used. */
   readonly onSubset?: (service: Service) => void;
@@ -63,7 +63,7 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
   const routes = new Map<string, Route>();
   const decide = (key: string, winner: Route, loser: Route | undefined): void => {
     routes.set(key, winner);
-    if (loser?.isOnNode === true) input.onClash?.(loser, winner);
+    if (loser && isYielding(loser) && loser.owner !== winner.owner) input.onClash?.(loser, winner);
   };
   for (const service of services) {
     const own = slicesOf.get(serviceKeyOf(service, service.metadata.name)) ?? [];
@@ -75,18 +75,13 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
   }
   for (const route of hostPortRoutes(pods, nodePortAddresses)) {
     const rival = routes.get(routeKey(route));
-    if (!rival || rival.isOnNode === true) decide(routeKey(route), route, rival);
+    if (!rival || isYielding(rival)) decide(routeKey(route), route, rival);
   }
-  removeShadowed(routes);
   return routes;
 }
 
-/** A route for all ports has its address to itself, or another Service could take one of them by `externalIPs`. */
-function removeShadowed(routes: Map<string, Route>): void {
-  const whole = new Set<string>();
-  for (const { protocol, host } of routes.values()) if (protocol === 'ANY') whole.add(host);
-  if (whole.size === 0) return;
-  for (const [key, { protocol, host }] of routes) if (protocol !== 'ANY' && whole.has(host)) routes.delete(key);
+function isYielding({ isOnNode, isSelfChosen }: Route): boolean {
+  return isOnNode === true || isSelfChosen === true;
 }
 
 /**
@@ -143,8 +138,8 @@ interface PortInput {
   readonly service: Service;
   readonly port: ServicePort;
   readonly slices: readonly EndpointSlice[];
-  /** That of the endpoints. */
   readonly externalIPs: readonly string[];
+  /** That of the endpoints. */
   readonly family: IpFamily;
 }
 
@@ -203,9 +198,12 @@ function routesOf(
   if (hasNodePorts(spec) && port.nodePort) {
     for (const host of nodePortAddresses.filter(isServed)) routes.push({ ...outside, host, port: port.nodePort });
   }
-  for (const { ip, ipMode } of status?.loadBalancer?.ingress ?? []) {
+  for (const entry of status?.loadBalancer?.ingress ?? []) {
+    const { ip, ipMode } = entry;
     // A load balancer in mode Proxy reaches the service by its node ports.
     if (ip === undefined || ipMode === 'Proxy' || !isServed(ip)) continue;
+    // Load balancers that share an address list the ports that they were given.
+    if (entry.ports?.length && !listedPorts(entry).has(`${port.port}/${common.protocol}`)) continue;
     const substitutePort = substitutePortOf(service, port);
     routes.push({
       ...outside,
@@ -285,9 +283,9 @@ export function familiesOf({ spec: { ipFamilies = ['IPv4'] } }: Service): readon
   return ipFamilies as readonly IpFamily[];
 }
 
-/** A text that sorts stronger claims first. Anybody may write any address into `externalIPs`, also that of the cluster's DNS. */
+/** A text that sorts stronger claims first. */
 function claimOf({ owner: { metadata }, isSelfChosen, isOnNode }: Route): string {
-  return `${isOnNode === true ? 1 : 0}${isSelfChosen === true ? 1 : 0} ${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
+  return `${isSelfChosen === true ? 1 : 0}${isOnNode === true ? 1 : 0} ${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
 }
 
 interface NodePlace {

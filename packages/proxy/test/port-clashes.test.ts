@@ -1,0 +1,95 @@
+import type { Service } from '@flotilla/api';
+import { createManualClock, silentLogger } from '@flotilla/base';
+import { type Protocol, createPortClashes, readBoundPorts } from '@flotilla/proxy';
+import t from 'tap';
+
+const owner: Service = { apiVersion: 'v1', kind: 'Service', metadata: { name: 'web', uid: 'web' }, spec: {} };
+const [own, foreign] = ['203.0.113.1', '203.0.113.2'];
+
+/** A machine whose programs are bound to the addresses in `bound`, all at port 22. */
+function openMachine({ servesBySockets = false } = {}) {
+  const [clock, bound, messages] = [createManualClock(), new Set<string>(), [] as string[]];
+  const clashes = createPortClashes({
+    reservedPorts: ['6443/TCP'],
+    nodeAddresses: [own],
+    servesBySockets,
+    onDenied: (_, { message }) => messages.push(message),
+    onChange: () => undefined,
+    readPorts: () => new Map([[22, [...bound]]]),
+    clock,
+    logger: silentLogger,
+  });
+  const isServed = ({ host = own, port = 22, protocol = 'TCP' as Protocol } = {}): boolean =>
+    clashes.findClashes([{ protocol, host, port, owner }]).size === 0;
+  return { clock, bound, messages, isServed };
+}
+
+t.test('a port clashes with a socket at the same address, or with a wildcard if the address is local', async (t) => {
+  const cases = [
+    [own, own, false],
+    ['0.0.0.0', own, false],
+    ['::', own, false],
+    ['127.0.0.1', own, true],
+    [foreign, own, true],
+    ['0.0.0.0', foreign, true],
+  ] as const;
+  for (const [socket, host, expected] of cases) {
+    const { bound, isServed } = openMachine();
+    bound.add(socket);
+    t.equal(isServed({ host }), expected, `a socket at ${socket} and a Service at ${host}`);
+  }
+});
+
+t.test("Flotilla's ports are not served even while nothing listens there", async (t) => {
+  const { messages, isServed } = openMachine();
+  t.same([isServed({ port: 6443 }), isServed({ port: 6443, host: foreign })], [false, true]);
+  t.same(messages, ['Flotilla itself uses the port; choose another one']);
+});
+
+t.test('a program gets its port when it starts later, and keeps it through a restart', async (t) => {
+  const { clock, bound, messages, isServed } = openMachine();
+  t.ok(isServed());
+  bound.add(own);
+  await clock.advance(2_000);
+  t.notOk(isServed());
+  bound.clear();
+  await clock.advance(28_000);
+  t.notOk(isServed(), 'the port stays reserved');
+  await clock.advance(2_000);
+  t.ok(isServed());
+  t.equal(messages.length, 1);
+});
+
+t.test('a short-lived UDP socket takes no port from a Service', async (t) => {
+  const { clock, bound, isServed } = openMachine();
+  t.ok(isServed({ protocol: 'UDP' }));
+  bound.add('0.0.0.0');
+  await clock.advance(2_000);
+  t.ok(isServed({ protocol: 'UDP' }));
+  await clock.advance(2_000);
+  t.notOk(isServed({ protocol: 'UDP' }));
+});
+
+t.test("the proxy's own socket is not taken for a program", async (t) => {
+  const { clock, bound, isServed } = openMachine({ servesBySockets: true });
+  t.ok(isServed());
+  bound.add(own);
+  await clock.advance(10_000);
+  t.ok(isServed());
+});
+
+t.test('listeners are read for TCP, UDP and SCTP, and connections are left out', async (t) => {
+  const table = (...lines: readonly string[]): string => `heading\n${lines.map((line) => `  ${line}\n`).join('')}`;
+  const directory = t.testdir({
+    tcp: table('0: 010200C0:0016 00000000:0000 0A 0', '1: 010200C0:0017 020200C0:9000 01 0'),
+    tcp6: table(`0: ${'0'.repeat(32)}:0050 0:0000 0A 0`, `1: ${'0'.repeat(16)}FFFF0000010200C0:0051 0:0000 0A 0`),
+    udp: table('7: 010200C0:9001 020200C0:0035 01 0', '8: 3500007F:0035 00000000:0000 07 0'),
+    sctp: {
+      eps: table('ffff0001 ffff0002 2   10  29   2905      0 31337 192.0.2.1 fd00:0000:0000:0000:0000:0000:0000:0001 '),
+    },
+  });
+  const read = (protocol: Protocol) => Object.fromEntries(readBoundPorts(protocol, directory));
+  t.same(read('TCP'), { 22: ['192.0.2.1'], 80: ['::'], 81: ['192.0.2.1'] });
+  t.same(read('UDP'), { 53: ['127.0.0.53'] });
+  t.same(read('SCTP'), { 2905: ['192.0.2.1', 'fd00::1'] });
+});
