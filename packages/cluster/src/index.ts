@@ -4,6 +4,7 @@ export { environmentOf } from './assembly/launch.ts';
 export { AlreadyUpError, type LocalCluster, type Progress, withLocalCluster } from './assembly/local-cluster.ts';
 export { flagsOfConfigFile } from './components/brain-config-file.ts';
 export { type AdminClients, daemonOptions, startComponent } from './components/component.ts';
+export { ensureExternalIpList } from './components/host/external-ip-list.ts';
 export { relayHostDns } from './components/gateway/host-dns.ts';
 export { type ClusterConfig, maxNodes, namePattern } from './config/cluster-config.ts';
 export { loadClusterConfig, parseClusterConfig } from './config/load.ts';

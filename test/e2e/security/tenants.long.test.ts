@@ -8,6 +8,7 @@ import { testLinks } from './tenants/links.ts';
 import { testQuota } from './tenants/quota.ts';
 import { testRights } from './tenants/rights.ts';
 import { testTargets } from './tenants/targets.ts';
+import { testServices } from './tenants/services.ts';
 
 const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc', 'python3');
 
@@ -18,4 +19,5 @@ void t.test('tenants on a server with the sandbox and a worker with containerd',
   await testContainerStart(t, cluster);
   await testTargets(t, cluster);
   await testLinks(t, cluster);
+  await testServices(t, cluster);
 });

@@ -40,15 +40,23 @@ export function hostKubeletOptions({ spec: { runtime, network }, state }: PlanIn
 }
 
 export function hostProxyOptions({ machine }: PlanInput): OptionsOf<typeof proxy> {
-  return { 'proxy-mode': 'nftables', 'node-load-balancers': true, 'probe-nodes': true, 'local-dns': machine.address };
+  return {
+    'proxy-mode': 'nftables',
+    'node-load-balancers': true,
+    'probe-nodes': true,
+    'local-dns': machine.address,
+    'external-ip-allow-list': true,
+    'reserved-node-ports': reservedPorts(machine, machine.server ? 'server' : 'worker'),
+  };
 }
 
 export function hostControllersOptions({ machine }: PlanInput): OptionsOf<typeof controllers> {
-  const reserved = [
-    ...portsOf(machine),
-    ...nodePorts('server').map(({ port, protocol }) => `${port}/${protocol.toUpperCase()}`),
-  ];
-  return { 'node-load-balancers': true, 'reserved-node-ports': reserved, 'node-volumes': true };
+  return { 'node-load-balancers': true, 'reserved-node-ports': reservedPorts(machine, 'server'), 'node-volumes': true };
+}
+
+/** Flotilla's own ports, such as `6443/TCP`. */
+function reservedPorts(machine: PlanInput['machine'], role: 'server' | 'worker'): string[] {
+  return [...portsOf(machine), ...nodePorts(role).map(({ port, protocol }) => `${port}/${protocol.toUpperCase()}`)];
 }
 
 export function planHostDns(input: PlanInput): readonly Planned<OptionsOf<typeof dns>>[] {

@@ -8,7 +8,7 @@ import { clusterKeyFiles, encryptionFile, kubeletAuthority } from './key-files.t
 export function secureApiServerOptions({ pki }: StateDirectory): Partial<ApiServerFlags> {
   return {
     'enforce-node-identities': true,
-    'enable-admission-plugins': ['NodeIsolation'],
+    'enable-admission-plugins': ['NodeIsolation', 'ServiceIsolation'],
     'encryption-provider-config': join(pki, encryptionFile),
     'kubelet-certificate-authority': certificateFiles(pki, kubeletAuthority).certificate,
     'server-keys-dir': pki,

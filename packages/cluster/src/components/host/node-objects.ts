@@ -1,4 +1,4 @@
-/** Keeps the default StorageClass and the objects of `node/objects.ts`. It runs on every server; all of them write the same. */
+/** Keeps the default StorageClass, the allow list for `externalIPs` and the objects of `node/objects.ts`. It runs on every server; all of them write the same. */
 import {
   endpointSlices,
   ingressClasses,
@@ -18,6 +18,7 @@ import { addonInformer } from '../addon-watch.ts';
 import { type Component, adminApi } from '../component.ts';
 import { ensure } from '../ensure-object.ts';
 import { defaultStorageClass } from '../gateway/default-objects.ts';
+import { ensureExternalIpList } from './external-ip-list.ts';
 
 export interface NodeObjectsOptions {
   /** ClusterIP of the Service `kube-dns`. */
@@ -45,6 +46,10 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
     const isEnabled = (name: string): boolean => isAddonEnabled({ name }, informers.addons.list()[0]);
 
     const reconcile = async (key: string, signal: AbortSignal) => {
+      if (key === 'external IPs') {
+        await ensureExternalIpList(api, logger, signal);
+        return { requeueAfterMs: resyncMs };
+      }
       const addresses = informers.apiServers
         .list()
         .flatMap(({ endpoints }) => endpoints.flatMap((one) => one.addresses));
@@ -78,7 +83,7 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
     informers.addons.onChange({ added: enqueueClasses, updated: enqueueClasses, deleted: enqueueClasses });
     group.run('node objects', async (signal) => {
       await Promise.all(Object.values(informers).map((informer) => informer.waitForSync(signal)));
-      for (const key of ['classes', 'services']) queue.add(key);
+      for (const key of ['classes', 'services', 'external IPs']) queue.add(key);
       await runWorkers(queue, { workers: 1, reconcile, signal, logger });
     });
     return Promise.resolve({ close: () => endAll([() => queue.close(), () => group.close()]) });

@@ -38,6 +38,8 @@ export const proxy: Daemon<typeof table> = {
           nodePortAddresses: flags['nodeport-addresses'],
           clusterRanges: flags['cluster-cidr'],
           nodeLoadBalancers: flags['node-load-balancers'],
+          reservedPorts: flags['reserved-node-ports'],
+          needsExternalIpAllowList: flags['external-ip-allow-list'],
           clusterOnly: flags['cluster-only'],
           localDns: flags['local-dns'],
           suspects,
