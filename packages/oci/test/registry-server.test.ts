@@ -93,6 +93,20 @@ void t.test('uploads are verified, outlast a sweep, and leave nothing behind', l
   t.same(['blobs/sha256', 'holds', 'names'].flatMap(files), []);
 });
 
+void t.test("a web page's plain GET and a request that a proxy has forwarded are denied", linux, async (t) => {
+  const { send, files } = await start(t);
+  const get = (headers: Record<string, string>) => send('GET', `blobs/${digestOf('absent')}`, { headers });
+  for (const headers of [
+    { 'sec-fetch-site': 'cross-site' },
+    { 'sec-fetch-site': 'same-site' },
+    { 'x-forwarded-for': '10.244.0.7' },
+    { forwarded: 'for=10.244.0.7' },
+  ])
+    t.match(await get(headers), { status: 403 }, JSON.stringify(headers));
+  t.match(await get({ 'sec-fetch-site': 'none' }), { status: 404 }, 'the user may type its address into a browser');
+  t.same(files('holds'), [], 'asking for a blob that does not exist leaves no file');
+});
+
 void t.test(
   'other users and web pages are denied',
   { skip: linux.skip || (process.getuid?.() !== 0 && 'needs root') },

@@ -42,7 +42,7 @@ const routes: Readonly<Record<string, (call: Call) => Answer | Promise<Answer>>>
   },
   'GET blobs'({ store, uploads, reference: digest }) {
     // A client does not upload a blob that it has found here.
-    const size = uploads.hold(digest);
+    const size = uploads.holdIfPresent(digest);
     if (size === undefined) throw new RegistryError('BLOB_UNKNOWN', `there is no blob ${digest}`);
     return {
       status: 200,
@@ -52,7 +52,7 @@ const routes: Readonly<Record<string, (call: Call) => Answer | Promise<Answer>>>
   },
   'POST blobs/uploads'(call) {
     const mount = call.url.searchParams.get('mount');
-    if (mount !== null && call.uploads.hold(mount) !== undefined) return created(call, 'blobs', mount);
+    if (mount !== null && call.uploads.holdIfPresent(mount) !== undefined) return created(call, 'blobs', mount);
     const begun = { ...call, reference: call.uploads.begin() };
     return call.url.searchParams.has('digest') ? finishUpload(begun) : progress(begun);
   },

@@ -58,7 +58,7 @@ export async function putManifest(storage: RegistryStorage, name: ImageName, byt
 
 function checkedImage({ store, uploads }: RegistryStorage, manifest: Manifest): Pick<ImageRecord, 'id' | 'size'> {
   const { config, layers } = manifest;
-  const missing = [config, ...layers].find(({ digest, size }) => uploads.hold(digest) !== size);
+  const missing = [config, ...layers].find(({ digest, size }) => uploads.holdIfPresent(digest) !== size);
   if (missing)
     throw new RegistryError('MANIFEST_BLOB_UNKNOWN', `there is no blob ${missing.digest} of ${missing.size} bytes`);
   if (config.size > documentMaxBytes) throw new RegistryError('SIZE_INVALID', "the image's config is too large");

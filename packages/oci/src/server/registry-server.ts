@@ -85,9 +85,14 @@ async function serve(registry: Registry, request: IncomingMessage, response: Ser
 const owners = new WeakMap<Socket, number | undefined>();
 
 function authorize({ socket, headers }: IncomingMessage): void {
-  // The user's browser has the user's uid. A page's writes have an Origin; after DNS rebinding its Host is foreign.
-  if (headers.origin !== undefined || !isLocalhost(headers.host ?? ''))
+  // The user's browser has the user's uid. A page's writes have an Origin, and its reads a Sec-Fetch-Site. After DNS
+  // rebinding its Host is foreign.
+  const isFromPage = headers.origin !== undefined || (headers['sec-fetch-site'] ?? 'none') !== 'none';
+  if (isFromPage || !isLocalhost(headers.host ?? ''))
     throw new RegistryError('DENIED', 'this registry is served only as localhost, and not to web pages');
+  // A proxy that runs as the user or as root, such as the cluster's ingress, would lend that uid to its callers.
+  if (headers['x-forwarded-for'] !== undefined || headers.forwarded !== undefined)
+    throw new RegistryError('DENIED', 'this registry is not served through a proxy: connect to it directly');
   if (!owners.has(socket)) owners.set(socket, peerUid(socket));
   const uid = owners.get(socket);
   if (uid === undefined || (uid !== 0 && uid !== process.getuid?.()))

@@ -17,8 +17,10 @@ export interface Uploads {
   /** A failed write ends the upload. With `digest`, this is the last chunk, and the blob goes into the store. */
   append(id: string, chunk: AsyncIterable<Buffer>, digest?: string): Promise<void>;
   cancel(id: string): void;
-  /** Keeps a blob until `release`, or until its push counts as abandoned. Returns its size, if the store has it. */
-  hold(digest: string): number | undefined;
+  /** Keeps a blob that is about to be written until `release`, or until its push counts as abandoned. */
+  hold(digest: string): void;
+  /** Holds a blob only if the store has it, and returns its size. */
+  holdIfPresent(digest: string): number | undefined;
   release(digest: string): void;
   close(): void;
 }
@@ -59,7 +61,7 @@ export function createUploads(store: ImageStore, clock: Clock): Uploads {
     holds.delete(digest);
   }
 
-  function hold(digest: string): number | undefined {
+  function hold(digest: string): void {
     if (!/^sha256:[0-9a-f]{64}$/.test(digest))
       throw new RegistryError('DIGEST_INVALID', `"${digest}" is not a sha256 digest`);
     const held = holds.get(digest);
@@ -68,7 +70,15 @@ export function createUploads(store: ImageStore, clock: Clock): Uploads {
       release: held?.release ?? store.hold({ holder, blobs: [digest], layers: [] }),
       expiry: clock.after(abandonedAfterMs, () => release(digest)),
     });
-    return statSync(store.blobPath(digest), { throwIfNoEntry: false })?.size;
+  }
+
+  function holdIfPresent(digest: string): number | undefined {
+    const wasHeld = holds.has(digest);
+    // The hold comes first, or the garbage collector could delete the blob after it was seen.
+    hold(digest);
+    const size = statSync(store.blobPath(digest), { throwIfNoEntry: false })?.size;
+    if (size === undefined && !wasHeld) release(digest);
+    return size;
   }
 
   async function* counted(upload: Upload, chunk: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
@@ -111,6 +121,7 @@ export function createUploads(store: ImageStore, clock: Clock): Uploads {
     },
     cancel,
     hold,
+    holdIfPresent,
     release,
     close() {
       for (const id of uploads.keys()) cancel(id);
