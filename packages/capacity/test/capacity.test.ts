@@ -293,3 +293,13 @@ t.test('a rejected write to the node or to one victim does not save the other vi
   await cell.minutes(0.5);
   t.same(await cell.terminating(), ['second']);
 });
+
+t.test('a batch pod that has bypassed the scheduler evicts no other before a kubelet has admitted it', async (t) => {
+  const cell = await startCell(t);
+  await cell.addPod('honest', batch);
+  const limits = { 'kubernetes.io/batch-cpu': '1', 'kubernetes.io/batch-memory': '100Ti' };
+  await cell.addPod('oversized', { resources: { limits } }, { priority: 1 });
+  await cell.setStatus('oversized', { phase: 'Pending' });
+  await cell.minutes(0.5);
+  t.same(await cell.terminating(), []);
+});

@@ -49,6 +49,7 @@ export function reclaimer(dependencies: Dependencies): Reconcile {
         return { uid: pod.metadata.uid ?? '', request, usage: containers && totalOf([...containers.values()]) };
       });
     const batch = live
+      .filter(isAdmitted)
       .filter((pod) => isBatchPod(pod) && (pod.metadata.deletionGracePeriodSeconds ?? Infinity) > graceSeconds)
       .map((pod) => ({
         object: pod,
@@ -72,6 +73,11 @@ export function reclaimer(dependencies: Dependencies): Reconcile {
       );
     }
   };
+}
+
+/** A pod that names its node may request any amount. Until the kubelet has admitted it, it must not push other pods out. */
+function isAdmitted({ status }: Pod): boolean {
+  return status?.startTime !== undefined || status?.phase === 'Running';
 }
 
 /** Sets the batch resources of all nodes to zero. For when the add-on is disabled. */
