@@ -13,6 +13,7 @@ import {
   deployments,
   horizontalPodAutoscalers,
   jobs,
+  resourceQuotas,
   secrets,
   services,
 } from '@flotilla/api';
@@ -175,6 +176,24 @@ t.test('a parent', { skip: missingTools('kubectl') || skipWithout('kubernetes') 
       write(subscription('own', { apiVersion: clusterRoles.apiVersion, kind: 'RoleBinding', metadata: web })),
       /RoleBinding, ResourceQuota/,
     );
+    for (const kind of ['Endpoints', 'EndpointSlice', 'CSIStorageCapacity'])
+      await t.rejects(
+        write(subscription('steering', { apiVersion: 'v1', kind, metadata: web })),
+        /may subscribe to/,
+        kind,
+      );
+    // An administrator's Subscription may deploy this template.
+    const quota = (pods: string) => ({
+      apiVersion: 'v1',
+      kind: 'ResourceQuota',
+      metadata: web,
+      spec: { hard: { pods } },
+    });
+    await apply(quota('10'));
+    const quotas = tenant.resource(shadow(resourceQuotas));
+    await t.resolves(quotas.get(web));
+    await t.rejects(quotas.patch(web, merge(quota('1000'))), /may write a template of this kind/);
+    await t.rejects(quotas.delete(web), /may write a template of this kind/);
     const fill = async (): Promise<void> => {
       for (let i = 0; i < 40; i++)
         await apply({

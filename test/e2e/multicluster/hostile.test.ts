@@ -209,6 +209,12 @@ t.test('a parent', { skip: missingTools('kubectl') }, async (t) => {
       [headers.location, headers['set-cookie'], headers['content-security-policy']],
       [undefined, undefined, 'sandbox'],
     );
+    const protocols = `base64url.bearer.authorization.k8s.io.${Buffer.from('secret').toString('base64url')}, v5.k8s.io`;
+    await call(`${direct('evil')}/`, {
+      headers: { connection: 'Upgrade', upgrade: 'websocket', 'sec-websocket-protocol': protocols },
+    });
+    t.match(heard, 'v5.k8s.io');
+    t.notMatch(heard, 'bearer', "a browser's token in a WebSocket subprotocol does not cross");
     for (const head of [
       '101 OK\r\nconnection: upgrade\r\nupgrade: x',
       '101 OK',

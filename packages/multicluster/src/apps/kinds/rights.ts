@@ -25,6 +25,7 @@ export const appsHubRules: readonly rbacV1.PolicyRule[] = [
 export const shadowRules: readonly rbacV1.PolicyRule[] = [
   { verbs: [...reads, 'create', 'update', 'delete'], apiGroups, resources: ['manifests'] },
   { verbs: ['list'], apiGroups: ['apiextensions.k8s.io'], resources: ['customresourcedefinitions'] },
+  { verbs: ['create'], apiGroups: ['authorization.k8s.io'], resources: ['subjectaccessreviews'] },
 ];
 
 /** In its own namespace. A child creates nothing, and writes no spec. */
@@ -34,10 +35,24 @@ export const appsChildRules: readonly rbacV1.PolicyRule[] = [
   { verbs: ['get'], apiGroups: [''], resources: ['secrets'] },
 ];
 
-/** With these a tenant could lift the limits that a child has set on its namespace. */
-const privilegedKinds = ['HelmChart', 'Role', 'RoleBinding', 'ResourceQuota', 'LimitRange'];
-const isFleetAdministrator = `authorizer.group('${appsGroup}').resource('descriptions').check('create').allowed()`;
-const onlyAdministrators = `only a user who may create descriptions.${appsGroup} in all namespaces may`;
+/**
+ * With these a tenant could lift the limits that a child has set on its namespace, lead a Service to another namespace's pods, or
+ * mislead the child's scheduler. The role `edit` can't write them either.
+ */
+export const privilegedKinds = [
+  'HelmChart',
+  'Role',
+  'RoleBinding',
+  'ResourceQuota',
+  'LimitRange',
+  'Endpoints',
+  'EndpointSlice',
+  'CSIStorageCapacity',
+];
+/** The right that makes a fleet administrator, as the attributes of a SubjectAccessReview. */
+export const fleetRight = { verb: 'create', group: appsGroup, resource: 'descriptions' };
+const isFleetAdministrator = `authorizer.group('${fleetRight.group}').resource('${fleetRight.resource}').check('${fleetRight.verb}').allowed()`;
+export const onlyAdministrators = `only a user who may create descriptions.${appsGroup} in all namespaces may`;
 const forAdministrators = { [`${onlyAdministrators} write this kind`]: isFleetAdministrator };
 
 /** @param checks message → expression. They are skipped for updates that leave the spec alone, such as the garbage collector's. */

@@ -12,6 +12,7 @@ import {
   type Target,
   badRequest,
   decodeProtobuf,
+  forbidden,
   internalError,
   isProtobuf,
   methodNotAllowed,
@@ -20,12 +21,14 @@ import {
   requestEntityTooLarge,
   resourceOf,
   servedPart,
+  subjectAccessReviews,
   unknownResource,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type JsonObject, createTtlCache, isRecord, messageOf } from '@flotilla/base';
 import { sendJson } from '../../clusters/json-http.ts';
 import { templateMaxBytes } from '../kinds/objects.ts';
+import { fleetRight, onlyAdministrators, privilegedKinds } from '../kinds/rights.ts';
 import { builtinShadowKinds, customShadowKinds, shadowDiscovery } from './shadow-kinds.ts';
 import { type TemplateStore, createTemplateStore } from './template-store.ts';
 
@@ -50,7 +53,7 @@ interface Body {
   readonly fields: JsonObject;
 }
 
-/** The handler neither authenticates nor authorizes: give it only requests from the API server. */
+/** The handler trusts that a request is authenticated and authorized for its path: give it only those from the API server. */
 export function createShadowApi({ client, clock }: { readonly client: ApiClient; readonly clock: Clock }) {
   const store = createTemplateStore(client, clock);
   const cache = createTtlCache<readonly Kind[]>({ clock, capacity: 1, ttlMs: () => 1000 });
@@ -86,6 +89,7 @@ export function createShadowApi({ client, clock }: { readonly client: ApiClient;
       body,
     };
     if (isList) return listOrWatch(store, call);
+    if (request.method !== 'GET' && privilegedKinds.includes(kind.kind)) await requireFleetAdministrator(client, call);
     sendJson(response, request.method === 'POST' ? 201 : 200, await answer(store, call));
   };
 
@@ -95,6 +99,22 @@ export function createShadowApi({ client, clock }: { readonly client: ApiClient;
       if (response.headersSent) response.end(`${JSON.stringify({ type: 'ERROR', object: status })}\n`);
       else sendJson(response, status.code ?? 500, status);
     });
+}
+
+/**
+ * An administrator's Subscription may deploy a RoleBinding or a quota from a tenant's namespace, so the tenant must not change its template.
+ * @throws ApiError Forbidden
+ */
+async function requireFleetAdministrator(client: ApiClient, { request, target }: Call): Promise<void> {
+  const { 'x-remote-user': [user] = [], 'x-remote-group': groups } = request.headersDistinct;
+  const { status } = await client.resource(subjectAccessReviews).create({
+    apiVersion: 'authorization.k8s.io/v1',
+    kind: 'SubjectAccessReview',
+    metadata: { name: '' },
+    spec: { user, groups, resourceAttributes: fleetRight },
+  });
+  if (status?.allowed !== true)
+    throw forbidden(resourceOf(target), target.name, `${onlyAdministrators} write a template of this kind`);
 }
 
 async function readBody(request: IncomingMessage): Promise<Body> {
