@@ -22,6 +22,7 @@ import {
   podMetrics,
   pods,
   secrets,
+  serverTokenHash,
   serverTokens,
   serviceAccounts,
   services,
@@ -241,6 +242,39 @@ t.test("a worker's token yields no key, no Secret and no other certificate", asy
   await enroll('afterwards');
   for (const name of ['master', 'other-signer'])
     t.notOk((await api.resource(certificateSigningRequests).get({ name })).status?.conditions);
+});
+
+t.test("no credential of a worker or a pod yields the cluster's keys or reaches the store", async (t) => {
+  const { credential, client } = await joinWorker('ambitious');
+  const body = { node: 'thief', claim: 'x'.repeat(64) };
+  const askForKeys = async (bearer: string) =>
+    (await httpsCall({ url: server + serverTokens.path, authority, post: { token: bearer, body }, signal })).status;
+  const forged = `forged.${'a'.repeat(32)}`;
+  const secretIn = (namespace: string) => ({
+    metadata: { namespace, name: 'server-token-forged' },
+    type: serverTokens.secretType,
+    stringData: { 'token-hash': serverTokenHash(forged), expiration: '2099-01-01T00:00:00Z' },
+  });
+  await t.rejects(create(client, secrets, secretIn('kube-system')), forbidden);
+  await create(api, secrets, secretIn('default'));
+  t.equal(await askForKeys(forged), 401, "a token's Secret counts only in kube-system");
+  await create(api, secrets, secretIn('kube-system'));
+  t.equal(await askForKeys(forged), 200);
+  await t.rejects(
+    cluster.client({ token: forged }).resource(secrets).list(),
+    forbidden,
+    'a server token reads nothing',
+  );
+  await expire('server-token-forged');
+  t.equal(await askForKeys(forged), 401, 'an expired token yields nothing to its first user either');
+
+  const [member] = await etcd.cluster.memberList();
+  const urls = [...(member?.clientUrls ?? []), ...(member?.peerUrls ?? [])];
+  t.equal(urls.length, 2);
+  for (const url of urls) {
+    const call = get(`${url}/version`, { ...credential, rejectUnauthorized: false, agent: false });
+    await t.rejects(once(call, 'response'), { code: /^(ECONNRESET|EPIPE|ERR_SSL_)/ }, url);
+  }
 });
 
 t.test('a token gets no certificate for a name that is taken, also in a race', async (t) => {
