@@ -70,3 +70,20 @@ void t.test('a plain `up` prefers a cluster to its backup', (t) => {
   t.match(bash(script), /give --name mine /);
   t.end();
 });
+
+void t.test("a stranger's compose file can't write control characters to the terminal", (t) => {
+  const escapes = String.raw`\e]0;title\a\e[2K\x9b1A\r`;
+  const script = `cd "$(mktemp -d)"
+    cat >compose.yaml <<'END'
+services: {web: {image: "${escapes}", profiles: ["${escapes}"], labels: {"${escapes}": a}, build: .}}
+END
+    echo 'services: {web: {"${escapes}": a}}' >unknown.yaml
+    for words in config 'config --format json' 'config --images' convert '-f unknown.yaml config'; do
+      flotilla compose -p shop --profile '*' $words; echo "exit $?"
+    done; rm -r "$PWD"`;
+  const output = bash(script);
+  t.same(output.match(/exit \d/g), ['exit 0', 'exit 0', 'exit 0', 'exit 0', 'exit 1']);
+  t.match(output, /not a valid name for an annotation[^]*unknown key/);
+  t.notMatch(output, /(?!\n)\p{Cc}/u);
+  t.end();
+});

@@ -8,6 +8,7 @@ import {
   withoutUnusedResources,
 } from '@flotilla/compose/project';
 import { stringify } from 'yaml';
+import { printableLines } from '../terminal/text-table.ts';
 import { type Invocation, projectOf } from './load.ts';
 
 const listings = {
@@ -31,7 +32,7 @@ export async function config(invocation: Invocation, flags: ConfigFlags): Promis
   const project = withoutUnusedResources(selected);
   if (flags.quiet) return;
   const [, listing] = Object.entries(listings).find(([name]) => name in flags) ?? [];
-  if (listing) return listing(project).forEach((line) => invocation.print(line));
+  if (listing) return listing(project).forEach((line) => invocation.print(printableLines(line)));
   const form = canonicalForm(project);
   await emit(flags.format === 'json' ? JSON.stringify(form, undefined, 2) : yamlText(form), flags, invocation);
 }
@@ -43,6 +44,8 @@ export function yamlText(value: unknown): string {
 
 /** The text may hold secrets, so only its owner can read a new file. */
 export async function emit(text: string, { output }: { output?: string }, { print }: Invocation): Promise<void> {
-  if (output === undefined) print(text);
-  else await writeFile(output, `${text}\n`, { mode: 0o600 });
+  // JSON and YAML write these control characters only within double quotes, but leave them unescaped.
+  const escaped = text.replace(/[\x7f-\x9f]/g, (character) => `\\u00${character.charCodeAt(0).toString(16)}`);
+  if (output === undefined) print(escaped);
+  else await writeFile(output, `${escaped}\n`, { mode: 0o600 });
 }

@@ -14,6 +14,7 @@ import { type ClusterChoice, chooseKubeconfig, chooseNode } from '../commands/ch
 import { withChoice } from './cluster-flags.ts';
 import type { ImageFlags } from '../commands/image.ts';
 import type { ProgramContext } from '../commands/context.ts';
+import { printableLines } from '../terminal/text-table.ts';
 
 type ClusterFlags = ClusterChoice & { readonly kubeconfig?: string };
 
@@ -86,7 +87,7 @@ function actionsOf(group: Command, { screen, env, signal }: ProgramContext): Act
     env,
     signal,
     print: (line) => screen.write(`${line}\n`),
-    report: (line) => void process.stderr.write(`${line}\n`),
+    report: (line) => void process.stderr.write(`${printableLines(line)}\n`),
   });
   return {
     invocation,

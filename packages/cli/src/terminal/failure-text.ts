@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { OperatingError, messageOf } from '@flotilla/base';
+import { printableLines } from './text-table.ts';
 
 /** True for an error whose message says enough: one of ours, or a system error, which names the call and the path. */
 export function explainsItself(error: unknown): error is Error {
@@ -11,8 +12,8 @@ export function explainsItself(error: unknown): error is Error {
 }
 
 export function failureText(error: unknown): string {
-  if (explainsItself(error) || isApiError(error)) return error.message;
-  return `${messageOf(error)}. This is a bug in Flotilla; ${saveDetails(error)}`;
+  if (explainsItself(error) || isApiError(error)) return printableLines(error.message);
+  return `${printableLines(messageOf(error))}. This is a bug in Flotilla; ${saveDetails(error)}`;
 }
 
 /**

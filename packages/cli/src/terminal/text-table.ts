@@ -1,4 +1,5 @@
 /** Columns of text, each as wide as its longest cell. */
+import { stripVTControlCharacters } from 'node:util';
 
 export function textTable(rows: readonly (readonly string[])[]): string {
   const widths: number[] = [];
@@ -16,4 +17,9 @@ export function textTable(rows: readonly (readonly string[])[]): string {
 /** For text from the cluster, whose control characters could rewrite the terminal. The length stays. */
 export function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, ' ');
+}
+
+/** For a message that may quote a stranger's file or a program's output. Line breaks and tabs stay; colors are dropped. */
+export function printableLines(text: string): string {
+  return stripVTControlCharacters(text).replace(/(?![\n\t])\p{Cc}/gu, ' ');
 }
