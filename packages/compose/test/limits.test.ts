@@ -1,6 +1,6 @@
 /** A small compose file cannot cost much more than its size. */
 import t from 'tap';
-import { loadProject } from '@flotilla/compose/project';
+import { loadProject, translate } from '@flotilla/compose/project';
 
 const times = (count: number, item: (index: number) => string): string[] =>
   Array.from({ length: count }, (_, index) => item(index));
@@ -35,6 +35,25 @@ const hostile: Readonly<Record<string, readonly [files: Record<string, string>, 
     /ports.*expands without bound/,
   ],
   'a file without an end': [{ 'compose.yaml': web('env_file: /dev/zero') }, /env_file: .*larger than 4 MiB/],
+  'an env_file that repeats a long variable': [
+    {
+      'compose.yaml': web('env_file: e'),
+      e: `A=a\n${'A=$A$A\n'.repeat(19)}${times(5000, (i) => `B${i}=$A\n`).join('')}`,
+    },
+    /expands without bound/,
+  ],
+  'a long env_file in every service': [
+    { 'compose.yaml': services(1000, () => 'image: i, env_file: e'), e: '#'.repeat(1 << 20) },
+    /expands without bound/,
+  ],
+  'a large service that all others extend': [
+    {
+      'compose.yaml': services(1000, (i) =>
+        i === 0 ? `image: i, command: [${times(5000, String).join('a,')}a]` : 'extends: s0',
+      ),
+    },
+    /expands without bound/,
+  ],
   'a long chain of extends': [{ 'compose.yaml': services(500, (i) => `extends: s${i + 1}`) }, /nested too deeply/],
   'a long chain of dependencies': [
     { 'compose.yaml': services(1001, (i) => `depends_on: [s${i + 1}]`) },
@@ -48,3 +67,20 @@ for (const [name, [files, message]] of Object.entries(hostile)) {
     t.throws(load, { code: 'COMPOSE_INVALID', message });
   });
 }
+
+await t.test('keys called __proto__ and constructor change no prototype', async (t) => {
+  const keys = '{__proto__: x, constructor: y}';
+  const cwd = t.testdir({
+    'compose.yaml': `x-a: {__proto__: {polluted: 1}}
+services:
+  __proto__: {image: i, environment: ${keys}, labels: ${keys}, env_file: e, volumes: ['__proto__:/a']}
+  constructor: {extends: __proto__, networks: {__proto__: {aliases: [polluted]}}}
+volumes: {__proto__: {labels: {polluted: a}}}
+networks: {__proto__: {}}`,
+    e: '__proto__=z',
+  });
+  const before = Object.getOwnPropertyNames(Object.prototype);
+  const project = loadProject({ cwd, env: {}, name: 'shop', warn: () => undefined });
+  t.same([...translate(project, { sharesFiles: true }).services.keys()].sort(), ['__proto__', 'constructor']);
+  t.same(Object.getOwnPropertyNames(Object.prototype), before);
+});

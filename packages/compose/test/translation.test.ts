@@ -201,3 +201,23 @@ volumes: {a: , b: , c: }`,
     );
   },
 );
+
+await t.test('a file from outside the project is not copied to a remote cluster without a warning', async (t) => {
+  const home = t.testdir({
+    id_rsa: 'private',
+    shop: {
+      'own.conf': 'public',
+      'linked.conf': t.fixture('symlink', '../id_rsa'),
+      'compose.yaml': `${web('volumes: [./own.conf:/a:ro, ./linked.conf:/b:ro], secrets: [own, key], configs: [linked]')}
+secrets: {own: {file: own.conf}, key: {file: ~/id_rsa}}
+configs: {linked: {file: linked.conf}}`,
+    },
+  });
+  const project = loadProject({ cwd: join(home, 'shop'), env: { HOME: home }, warn: (message) => t.fail(message) });
+  const { warnings } = translate(project, { sharesFiles: false });
+  t.same(
+    warnings.map((warning) => /: ([\w.]+): \S+id_rsa is outside the project/.exec(warning)?.[1]),
+    ['services.web.volumes', 'secrets.key', 'configs.linked'],
+  );
+  t.same(translate(project, { sharesFiles: true }).warnings, [], 'a local cluster sees the files, as Docker does');
+});

@@ -60,7 +60,10 @@ export function nearest(node: Node, [key, ...rest]: Path): Node {
 /** Counts work, in values. @throws OperatingError `COMPOSE_INVALID` when a project has needed too much */
 export type Spend = (position: Position, values: number) => void;
 
-/** `include`, `extends`, aliases and ranges all multiply what is written. */
+/** A text of this length counts as one more value. */
+export const valueLength = 100;
+
+/** `include`, `extends`, `env_file`, aliases and ranges all multiply what is written. */
 export function newBudget(): Spend {
   let left = 1_000_000;
   return (position, values) => {

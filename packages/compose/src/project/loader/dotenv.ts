@@ -1,5 +1,5 @@
 /** Compose's dialect of `.env` files, which `env_file` and `label_file` use too. */
-import { type Position, invalid } from './document.ts';
+import { type Position, type Spend, invalid, valueLength } from './document.ts';
 import { type Variables, interpolate } from './interpolation.ts';
 
 const escapes: Readonly<Record<string, string>> = {
@@ -18,6 +18,7 @@ const escapes: Readonly<Record<string, string>> = {
 export interface DotenvFile {
   readonly file: string;
   readonly text: string;
+  readonly spend: Spend;
 }
 
 /**
@@ -25,7 +26,8 @@ export interface DotenvFile {
  * `values`. A name without a value takes that of `variables`.
  * @throws OperatingError `COMPOSE_INVALID`
  */
-export function readDotenv({ file, text }: DotenvFile, values: Map<string, string>, variables: Variables): void {
+export function readDotenv({ file, text, spend }: DotenvFile, values: Map<string, string>, variables: Variables): void {
+  spend({ file, line: 1, path: [] }, text.length / valueLength);
   const scope = { ...variables, lookup: (name: string) => variables.lookup(name) ?? values.get(name) };
   let offset = 0;
   let line = 1;
@@ -56,15 +58,18 @@ export function readDotenv({ file, text }: DotenvFile, values: Map<string, strin
     if (take(/\s+|#[^\n]*/y)) continue;
     const [, name, separator] = take(/(?:export[ \t]+)?([\p{L}\p{N}_.[\]-]+)[ \t\r]*(?:([=:])[ \t]*|(?=\n|$))/uy) ?? [];
     if (name === undefined) throw invalid({ file, line, path: [] }, 'expected NAME=value');
-    const value = separator ? takeValue({ file, line, path: [name] }) : variables.lookup(name);
+    const position = { file, line, path: [name] };
+    const value = separator ? takeValue(position) : variables.lookup(name);
+    spend(position, 1 + (value?.length ?? 0) / valueLength);
     if (value !== undefined) values.set(name, value);
   }
 }
 
 /** Reads `format: raw`, as `docker run --env-file` does: quotes and `$` are part of the value. */
-export function readRawEnv({ text }: DotenvFile, values: Map<string, string>, variables: Variables): void {
-  for (const line of text.split(/\r?\n/)) {
+export function readRawEnv({ file, text, spend }: DotenvFile, values: Map<string, string>, variables: Variables): void {
+  for (const [index, line] of text.split(/\r?\n/).entries()) {
     const [, name, value = variables.lookup(name ?? '')] = /^\s*([^\s#=][^=]*)(?:=(.*))?$/.exec(line) ?? [];
+    spend({ file, line: index + 1, path: [] }, 1 + Math.max(line.length, value?.length ?? 0) / valueLength);
     if (name !== undefined && value !== undefined) values.set(name, value);
   }
 }

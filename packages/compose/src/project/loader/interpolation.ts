@@ -1,5 +1,5 @@
 /** Variable substitution: `$V`, `${V}`, `${V:-default}`, `${V:?error}`, `${V:+replacement}` and their forms without the colon. */
-import { type Node, type Position, type Spend, invalid } from './document.ts';
+import { type Node, type Position, type Spend, invalid, valueLength } from './document.ts';
 
 export type Warn = (position: Position, message: string) => void;
 
@@ -11,8 +11,6 @@ export interface Variables {
 const maxNesting = 100;
 /** `A=$A$A` doubles with each line of a `.env`. */
 const growthMaxLength = 1 << 20;
-/** A text of this length counts as one more value. */
-const valueLength = 100;
 
 /** Interpolates all values. Keys stay as they are. */
 export function interpolateNode(node: Node, variables: Variables & { readonly spend: Spend }): Node {

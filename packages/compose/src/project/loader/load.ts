@@ -42,14 +42,15 @@ export function loadProject(options: LoadOptions): Project {
     if (!warned.has(line)) options.warn(line);
     warned.add(line);
   };
-  const { files, directory, environment: found } = findFiles(options, warn);
+  const spend = newBudget();
+  const { files, directory, environment: found } = findFiles(options, { warn, spend });
   const documentsOf = documentCache(options.stdin);
   const roots: Node[] = [];
   const start = {
     directory,
     home: options.env['HOME'] ?? homedir(),
     warn,
-    spend: newBudget(),
+    spend,
     documentsOf,
     including: [],
     roots,
@@ -66,6 +67,7 @@ export function loadProject(options: LoadOptions): Project {
   const contextOf = (service: string) => ({
     environment,
     warn,
+    spend,
     at: (...path: string[]) => positionOf(['services', service, ...path]),
   });
   const withNames = <T extends { name?: string; external?: boolean }>(resources: Dictionary<T> | undefined) =>
@@ -94,7 +96,10 @@ export function loadProject(options: LoadOptions): Project {
 }
 
 /** The current directory's `.env` may set `COMPOSE_FILE`, so it is read before the files are known, and the project's after. */
-function findFiles(options: LoadOptions, warn: Warn): { files: string[]; directory: string; environment: Environment } {
+function findFiles(
+  options: LoadOptions,
+  reading: Pick<Loading, 'warn' | 'spend'>,
+): { files: string[]; directory: string; environment: Environment } {
   const { cwd, env } = options;
   const absolute = (files: readonly string[]) => files.map((file) => (file === '-' ? file : resolve(cwd, file)));
   const directoryOf = (files: readonly string[]): string =>
@@ -103,7 +108,7 @@ function findFiles(options: LoadOptions, warn: Warn): { files: string[]; directo
   const withDotenv = (environment: Environment, directory: string): Environment =>
     envFiles.length === 0 && /^(1|t|true)$/i.test(env['COMPOSE_DISABLE_ENV_FILE'] ?? '')
       ? environment
-      : withEnvFiles(environment, { files: envFiles, directory, warn });
+      : withEnvFiles(environment, { ...reading, files: envFiles, directory });
 
   const shell = new Map(Object.entries(env).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
   const early = withDotenv(shell, directoryOf(options.files ?? []));

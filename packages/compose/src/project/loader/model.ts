@@ -6,9 +6,18 @@ import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, codeOf, isRecord, messageOf } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
-import { type Document, type Node, type Position, invalid, maxDepth, nearest, parseDocuments } from './document.ts';
+import {
+  type Document,
+  type Node,
+  type Position,
+  invalid,
+  maxDepth,
+  nearest,
+  parseDocuments,
+  valueLength,
+} from './document.ts';
 import { readDotenv } from './dotenv.ts';
-import { type Warn, interpolateNode } from './interpolation.ts';
+import { interpolateNode } from './interpolation.ts';
 import { absolutePath } from './scalars.ts';
 import { type Model, type Service, composeFile, service as serviceShape } from './schema.ts';
 import { type Reading, dictionaryOf, mapValues, merged } from './shapes.ts';
@@ -67,14 +76,15 @@ export function documentCache(stdin: string | undefined): Loading['documentsOf']
 /** Adds the variables of `files`, or else of the directory's `.env`. Those that are set already win. */
 export function withEnvFiles(
   environment: Environment,
-  source: { files: readonly string[]; directory: string; warn: Warn; from?: Position },
+  source: { files: readonly string[]; directory: string; from?: Position } & Pick<Reading, 'warn' | 'spend'>,
 ): Environment {
   const files = source.files.length > 0 ? source.files : [join(source.directory, '.env')].filter(existsSync);
   const values = new Map<string, string>();
   const variables = { lookup: (name: string) => environment.get(name), warn: source.warn };
   for (const file of files) {
     // A Python virtual environment is often called .env.
-    if (!existsSync(`${file}/.`)) readDotenv({ file, text: readText(file, source.from) }, values, variables);
+    if (existsSync(`${file}/.`)) continue;
+    readDotenv({ file, text: readText(file, source.from), spend: source.spend }, values, variables);
   }
   return new Map([...values, ...environment]);
 }
@@ -106,7 +116,7 @@ function readDocument(document: Document, loading: Loading): Model {
   let included: Model = {};
   for (const { path: files, env_file: envFiles = [], project_directory: given } of include) {
     const directory = given ?? dirname(files[0] ?? '');
-    const environment = withEnvFiles(loading.environment, { files: envFiles, directory, warn: loading.warn, from });
+    const environment = withEnvFiles(loading.environment, { ...loading, files: envFiles, directory, from });
     included = merged(composeFile, included, loadModel(files, { ...loading, directory, environment }, from));
   }
   loading.roots.push(root);
@@ -141,7 +151,14 @@ function extended(
     .filter((path) => path[0] === 'services' && path[1] === name)
     .map((path) => path.slice(2));
   const whole = extended({ name: reference.service, one: base, source: baseSource }, loading, [...chain, link]);
+  loading.spend(position, countValues(whole));
   return merged(serviceShape, without(whole, resets), own);
+}
+
+function countValues(value: unknown): number {
+  if (typeof value === 'string') return 1 + value.length / valueLength;
+  const children: readonly unknown[] = typeof value === 'object' && value !== null ? Object.values(value) : [];
+  return children.reduce<number>((sum, child) => sum + countValues(child), 1);
 }
 
 /** Only the services that are extended are read, with paths relative to their own file. */
@@ -158,8 +175,10 @@ function sourceOf(file: string, from: Position, loading: Loading): Source {
 
 function without<T>(value: T, paths: readonly Path[]): T {
   if (!isRecord(value) || paths.length === 0) return value;
+  const byKey = new Map<unknown, Path[]>(paths.map(([key]) => [key, []]));
+  for (const [key, ...rest] of paths) byKey.get(key)?.push(rest);
   const entries = Object.entries(value).flatMap(([key, child]) => {
-    const below = paths.filter((path) => path[0] === key).map((path) => path.slice(1));
+    const below = byKey.get(key) ?? [];
     return below.some((path) => path.length === 0) ? [] : [[key, without(child, below)] as const];
   });
   return dictionaryOf(entries) as T;

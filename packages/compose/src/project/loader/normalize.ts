@@ -1,6 +1,6 @@
 /** Makes explicit what a merged service implies: defaults, implicit dependencies, and the contents of its `env_file`s. */
 import { existsSync } from 'node:fs';
-import { type Position, invalid } from './document.ts';
+import { type Position, type Spend, invalid } from './document.ts';
 import { readDotenv, readRawEnv } from './dotenv.ts';
 import type { Warn } from './interpolation.ts';
 import { type Environment, readText } from './model.ts';
@@ -10,6 +10,7 @@ import { type Dictionary, dictionaryOf, isZero, mapValues } from './shapes.ts';
 export interface ServiceContext {
   readonly environment: Environment;
   readonly warn: Warn;
+  readonly spend: Spend;
   /** Returns the position of a key of this service. */
   readonly at: (...path: string[]) => Position;
 }
@@ -55,17 +56,17 @@ function impliedDependencies(service: Service) {
 
 /** Reads `env_file` and `label_file`, over which `environment` and `labels` win. */
 export function withFilesRead({ env_file: envFiles = [], ...service }: Service, context: ServiceContext): Service {
-  const { warn, at } = context;
+  const { warn, spend, at } = context;
   const lookup = (name: string) => context.environment.get(name) ?? service.environment?.[name] ?? undefined;
   const environment = new Map<string, string>();
   for (const { path: file, required, format } of envFiles) {
     if (required === false && !existsSync(file)) continue;
     const read = format === 'raw' ? readRawEnv : readDotenv;
-    read({ file, text: readText(file, at('env_file')) }, environment, { lookup, warn });
+    read({ file, text: readText(file, at('env_file')), spend }, environment, { lookup, warn });
   }
   const labels = new Map<string, string>();
   for (const file of service.label_file ?? [])
-    readDotenv({ file, text: readText(file, at('label_file')) }, labels, { lookup: () => undefined, warn });
+    readDotenv({ file, text: readText(file, at('label_file')), spend }, labels, { lookup: () => undefined, warn });
   return {
     ...service,
     environment: dictionaryOf([...environment, ...Object.entries(service.environment ?? {})]),

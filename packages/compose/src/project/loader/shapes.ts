@@ -2,7 +2,7 @@
  * The combinators in which `schema.ts` describes a Compose file. A shape says all that there is to know about a key: how each of its
  * spellings is read into one canonical value, how an override is merged into that value, and how `config` prints it.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { stableJson } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import { type Node, type Spend, invalid } from './document.ts';
 import type { Warn } from './interpolation.ts';
@@ -85,7 +85,10 @@ export function entriesOf(node: Node): ReadonlyMap<string, Node> {
 export function list<T>(item: Shape<T>): Shape<readonly T[]> {
   return {
     read: (node, reading) => itemsOf(node).map((one) => item.read(one, reading)),
-    merge: (base, override) => [...base, ...override.filter((one) => !base.some((it) => isDeepStrictEqual(it, one)))],
+    merge(base, override) {
+      const present = new Set(base.map(stableJson));
+      return [...base, ...override.filter((one) => !present.has(stableJson(one)))];
+    },
     print: (items) => items.map((one) => printed(item, one)),
   };
 }

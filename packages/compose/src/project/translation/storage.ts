@@ -1,6 +1,6 @@
 /** A service's volumes, secrets and configs, with the claims, Secrets and ConfigMaps behind them. */
 import { isUtf8 } from 'node:buffer';
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, posix } from 'node:path';
 import {
   type ConfigMap,
@@ -101,8 +101,16 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
     return hostPath;
   }
   if (!mount.read_only) warn(path, `${source} is copied to the cluster, and is read-only there`);
+  warnIfOutsideProject(source, path, context);
   const name = addContent({ kind: 'Secret', stem: basename(source), content: readFileSync(source) }, context);
   return { kind: 'Secret', name, key: contentKey, target, mode: stats.mode & 0o111 ? 0o555 : undefined };
+}
+
+/** Docker Compose sends no such file to a remote engine, so the user does not expect a stranger's project to name one. */
+function warnIfOutsideProject(file: string, path: readonly string[], { project, warn }: Context): void {
+  const realPath = realpathSync(file);
+  if (posix.relative(realpathSync(project.directory), realPath).startsWith('../'))
+    warn(path, `${realPath} is outside the project, and is copied to the cluster`);
 }
 
 function tmpfsOf(spec: string, path: readonly string[], { warn }: Context): Mount {
@@ -123,7 +131,7 @@ function fileOf(
   const kind = section === 'secrets' ? 'Secret' : 'ConfigMap';
   const directory = section === 'secrets' ? '/run/secrets' : '/';
   const mount = { kind, key: contentKey, target: posix.resolve(directory, target), mode } as const;
-  const { external, name = source, labels } = project[section][source] ?? {};
+  const { external, name = source, labels, file } = project[section][source] ?? {};
   if (external) {
     context.addExternal({ kind, name: objectNameOf(name) });
     return { ...mount, name: objectNameOf(name) };
@@ -131,6 +139,7 @@ function fileOf(
   const content = contentOf(project, section, source);
   if (content.length > contentMaxBytes)
     throw invalid(project.positionOf([section, source]), 'is larger than 1 MiB: use a volume');
+  if (file !== undefined && !context.sharesFiles) warnIfOutsideProject(file, [section, source], context);
   const annotations = annotationsOf(labels, [section, source, 'labels'], context);
   return { ...mount, name: addContent({ kind, stem: source, content, annotations }, context) };
 }
