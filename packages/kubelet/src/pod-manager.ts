@@ -22,6 +22,7 @@ import type { SharedImages } from './container/shared-images.ts';
 import type { NodeDescription } from './node/node-description.ts';
 import { stopAllPods } from './shutdown/stop-pods.ts';
 import type { RecordPodEvent } from './pod/pod-events.ts';
+import { readEnforcedLevel } from './pod/pod-security.ts';
 import { hookRunner } from './probe/check.ts';
 import { imageAnnotations } from './pod/docker-annotations.ts';
 import { createProber } from './probe/prober.ts';
@@ -97,6 +98,8 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     clock,
     listPods: (): readonly Pod[] => dispatcher.list(),
     listServices: () => services.listIfSynced(),
+    isTenantPod: async (pod, signal) => (await readEnforcedLevel(client, pod, signal)) !== undefined,
+    recordEvent,
   });
   const configs = createRuntimeConfigs({
     ...options,

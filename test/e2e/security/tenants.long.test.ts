@@ -4,6 +4,7 @@ import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { missingTools } from '../support/tools.ts';
 import { startTenantCluster } from './tenants/cluster.ts';
 import { testContainerStart } from './tenants/container-start.ts';
+import { testKeptLayers } from './tenants/kept-layers.ts';
 import { testLinks } from './tenants/links.ts';
 import { testQuota } from './tenants/quota.ts';
 import { testRights } from './tenants/rights.ts';
@@ -20,4 +21,5 @@ void t.test('tenants on a server with the sandbox and a worker with containerd',
   await testTargets(t, cluster);
   await testLinks(t, cluster);
   await testServices(t, cluster);
+  await testKeptLayers(t, cluster);
 });

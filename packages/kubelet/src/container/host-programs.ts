@@ -5,12 +5,12 @@
  * Such a container reads the host's /usr and /opt with the kubelet's rights, much as through a hostPath volume. Pod
  * Security admission cannot know that, so the kubelet refuses it in a namespace that enforces `baseline` or `restricted`.
  */
-import { type Pod, enforcedLevel, namespaces } from '@flotilla/api';
-import { type ApiClient, isNotFound } from '@flotilla/api-client';
+import type { Pod } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import { type NodeRuntime, hostImage } from '@flotilla/cri';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
-import { isStatic } from '../pod/pod-source.ts';
+import { readEnforcedLevel } from '../pod/pod-security.ts';
 import type { ImageOutcome, ImagePuller, ImageRequest } from './image-pull.ts';
 
 export interface HostProgramOptions {
@@ -55,15 +55,12 @@ export function withHostPrograms(puller: ImagePuller, options: HostProgramOption
 
 /** Why the pod must not see the host's files; undefined if it may. */
 async function refusalOf(client: ApiClient, pod: Pod, signal: AbortSignal): Promise<string | undefined> {
-  // The host's administrator wrote the manifest, and the API server may not be up yet.
-  if (isStatic(pod)) return undefined;
-  const name = pod.metadata.namespace ?? 'default';
   try {
-    const level = enforcedLevel(await client.resource(namespaces).get({ name }, { signal }));
+    const level = await readEnforcedLevel(client, pod, signal);
     if (level === undefined) return undefined;
-    return `namespace "${name}" enforces the Pod Security level "${level}"; use a real image`;
+    return `namespace "${pod.metadata.namespace}" enforces the Pod Security level "${level}"; use a real image`;
   } catch (error) {
     if (signal.aborted) throw error;
-    return isNotFound(error) ? undefined : `the Pod Security level of its namespace is unknown: ${messageOf(error)}`;
+    return `the Pod Security level of its namespace is unknown: ${messageOf(error)}`;
   }
 }

@@ -3,25 +3,29 @@
  * annotation `dockerAnnotations.keptLayer`.
  *
  * - A layer belongs to a namespace, which comes from the pod's metadata and never from the annotation.
- * - One pod at a time uses a layer, and only on top of the image with which the layer was created.
+ * - One pod at a time uses a layer, and only on top of the image with which the layer was created. A pod uses one layer at a time,
+ *   which counts as its ephemeral storage.
  * - A layer that no pod uses is removed unless a Service of its namespace lists it in `dockerAnnotations.keptLayers`. The list is on a
  *   Service because every node may read Services, also after it was switched off for a while.
+ * - It is also removed if it exceeds the limits of `kept-layer-limits.ts`.
  */
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Pod, type Service, dockerAnnotations, isFinished } from '@flotilla/api';
+import { type Pod, type Service, dockerAnnotations, isFinished, podResources, quantityUnits } from '@flotilla/api';
 import { type Clock, OperatingError, isRecord } from '@flotilla/base';
-import { readJson, removeTree } from '@flotilla/linux';
+import { type DirectoryUsage, directoryUsageOf, readJson, removeTree } from '@flotilla/linux';
+import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { identityOf } from '../pod/pod-identity.ts';
+import { type IdleLayer, findExcessLayers } from './kept-layer-limits.ts';
 
 export interface KeptLayers {
   /**
    * Returns the directory of the layer for the pod's first container, or undefined if the pod asks for none.
-   * @throws OperatingError `CONTAINER_CONFIG` for an invalid annotation
+   * @throws OperatingError `CONTAINER_CONFIG` for an invalid annotation; the errors of `isTenantPod`
    */
-  acquire(pod: Pod, imageId: string): string | undefined;
-  /** Removes the layers that are neither in use nor listed by their Service. The node's pods must be known by then. */
+  acquire(pod: Pod, imageId: string, signal: AbortSignal): Promise<string | undefined>;
+  /** Removes the unused layers that their Service does not list, or that are too large. The node's pods must be known by then. */
   removeUnwanted(): Promise<void>;
 }
 
@@ -31,16 +35,21 @@ export interface KeptLayersOptions {
   listPods(): readonly Pod[];
   /** Returns undefined while the Services are not known. */
   listServices(): readonly Service[] | undefined;
+  /** Whether the pod's namespace enforces `baseline` or `restricted`. */
+  isTenantPod(pod: Pod, signal: AbortSignal): Promise<boolean>;
+  readonly recordEvent: RecordPodEvent;
 }
 
 /** The record of a layer's last use, which is stored in its directory. */
-interface LayerUse {
-  readonly namespace: string;
+interface LayerUse extends Omit<IdleLayer, 'usage'> {
   readonly service: string;
   readonly key: string;
   readonly imageId: string;
   readonly podUid: string;
+  readonly podName?: string;
   readonly usedAtMs: number;
+  /** True if the pod went on without it, after a change of its image or annotation. */
+  readonly isReleased?: boolean;
 }
 
 interface Layer extends LayerUse {
@@ -50,8 +59,11 @@ interface Layer extends LayerUse {
 const recordName = 'use.json';
 /** A layer is renamed first, so that no pod gets one that is half removed. */
 const removedSuffix = '.removed';
+/** An unused layer is measured again after this long, because the container of a force-deleted pod may still have been writing. */
+const measurementMaxAgeMs = 60_000;
 
-export function createKeptLayers({ directory, clock, listPods, listServices }: KeptLayersOptions): KeptLayers {
+export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
+  const { directory, clock, listPods, listServices, recordEvent } = options;
   const paths = (): string[] =>
     existsSync(directory) ? readdirSync(directory).map((name) => join(directory, name)) : [];
   /** The most recently used layer comes first. */
@@ -63,18 +75,61 @@ export function createKeptLayers({ directory, clock, listPods, listServices }: K
         return use ? [{ ...use, path }] : [];
       })
       .sort((a, b) => b.usedAtMs - a.usedAtMs);
-  const activePodUids = (): ReadonlySet<string> =>
-    new Set(listPods().flatMap((pod) => (isFinished(pod) ? [] : identityOf(pod).uid)));
+  /** Returns a test for the node's pods as they are now. */
+  const useTest = (): ((layer: Layer) => boolean) => {
+    const active = new Set(listPods().flatMap((pod) => (isFinished(pod) ? [] : identityOf(pod).uid)));
+    return ({ podUid, isReleased }) => active.has(podUid) && !isReleased;
+  };
+
+  /** Keyed by `measurementKey`. */
+  let measurements = new Map<string, { readonly usage: DirectoryUsage; readonly atMs: number }>();
+  async function measureIdleLayers(): Promise<void> {
+    const isInUse = useTest();
+    const next: typeof measurements = new Map();
+    for (const layer of readLayers().filter((one) => !isInUse(one) && (one.isTenant || one.limitBytes))) {
+      const [known, atMs] = [measurements.get(measurementKey(layer)), clock.monotonicMs()];
+      const isFresh = known && atMs - known.atMs < measurementMaxAgeMs;
+      next.set(measurementKey(layer), isFresh ? known : { usage: await directoryUsageOf(layer.path), atMs });
+    }
+    measurements = next;
+  }
+
+  /** Returns the paths of the layers that stay, and tells the owners of those that are too large. */
+  function chooseKept(services: readonly Service[]): ReadonlySet<string> {
+    const isInUse = useTest();
+    const layers = readLayers();
+    const listed = layers.filter(isInUse);
+    for (const layer of layers.filter((one) => !isInUse(one))) {
+      if (listed.filter((other) => hasSameKey(other, layer)).length < wantedCount(layer, services)) listed.push(layer);
+    }
+    const measured = listed.flatMap((layer) => {
+      const usage = measurements.get(measurementKey(layer))?.usage;
+      return usage && !isInUse(layer) ? [{ ...layer, usage }] : [];
+    });
+    const kept = new Set(listed.map(({ path }) => path));
+    for (const [{ path, namespace, podName: name = '', podUid: uid }, why] of findExcessLayers(measured)) {
+      kept.delete(path);
+      const message = `Removed the files that the container wrote outside its volumes: ${why}. Use a volume for them`;
+      recordEvent({ metadata: { namespace, name, uid } }, { type: 'Warning', reason: 'KeptLayerRemoved', message });
+    }
+    return kept;
+  }
 
   return {
-    acquire(pod, imageId) {
+    async acquire(pod, imageId, signal) {
       const request = parseRequest(pod);
-      if (!request) return undefined;
-      const { namespace, uid: podUid } = identityOf(pod);
-      const use = { ...request, namespace, imageId, podUid, usedAtMs: clock.wallMs() };
-      const active = activePodUids();
-      const fitting = readLayers().filter((layer) => hasSameKey(layer, use) && layer.imageId === imageId);
-      const found = fitting.find((one) => one.podUid === podUid) ?? fitting.find((one) => !active.has(one.podUid));
+      const { namespace, name: podName, uid: podUid } = identityOf(pod);
+      const isOwn = (layer: Layer): boolean => layer.podUid === podUid && !layer.isReleased;
+      // As with admission, a label that is added later does not affect the pod.
+      const isTenant = request && (readLayers().find(isOwn)?.isTenant ?? (await options.isTenantPod(pod, signal)));
+      const limits = { isTenant, limitBytes: storageLimitBytes(pod) };
+      const use = request && { ...request, ...limits, namespace, imageId, podUid, podName, usedAtMs: clock.wallMs() };
+      const [layers, isInUse] = [readLayers(), useTest()];
+      const fitting = layers.filter((layer) => use && hasSameKey(layer, use) && layer.imageId === imageId);
+      const found = fitting.find(isOwn) ?? fitting.find((one) => !isInUse(one));
+      for (const { path, ...earlier } of layers.filter((layer) => isOwn(layer) && layer !== found))
+        writeUse(path, { ...earlier, isReleased: true });
+      if (!use) return undefined;
       const path = found?.path ?? join(directory, randomUUID());
       // Setuid programs that a container's root creates must be unreachable for host users.
       mkdirSync(path, { recursive: true, mode: 0o700 });
@@ -83,19 +138,28 @@ export function createKeptLayers({ directory, clock, listPods, listServices }: K
     },
     async removeUnwanted() {
       if (paths().length === 0) return;
+      await measureIdleLayers();
       const services = listServices();
       if (!services) return;
-      const active = activePodUids();
-      const layers = readLayers();
-      const kept = layers.filter(({ podUid }) => active.has(podUid));
-      for (const layer of layers.filter(({ podUid }) => !active.has(podUid))) {
-        if (kept.filter((other) => hasSameKey(other, layer)).length < wantedCount(layer, services)) kept.push(layer);
-      }
-      const unwanted = paths().filter((path) => !kept.some((layer) => layer.path === path));
+      const kept = chooseKept(services);
+      const unwanted = paths().filter((path) => !kept.has(path));
       for (const path of unwanted) if (!path.endsWith(removedSuffix)) renameSync(path, path + removedSuffix);
       for (const path of paths()) if (path.endsWith(removedSuffix)) await removeTree(path);
     },
   };
+}
+
+/** A measurement is void once a pod has used the layer again. */
+function measurementKey({ path, usedAtMs }: Layer): string {
+  return `${path} ${usedAtMs}`;
+}
+
+/** Returns 0 if the first container's writable layer has no limit. */
+function storageLimitBytes({ spec }: Pod): number {
+  const storage = 'ephemeral-storage';
+  return quantityUnits(
+    spec.containers[0]?.resources?.limits?.[storage] ?? podResources(spec, 'limits')[storage] ?? '0',
+  );
 }
 
 function parseRequest({ metadata }: Pod): Pick<LayerUse, 'service' | 'key'> | undefined {

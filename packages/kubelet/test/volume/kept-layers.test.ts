@@ -1,25 +1,32 @@
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { type Pod, type Service, dockerAnnotations } from '@flotilla/api';
 import { createManualClock } from '@flotilla/base';
+import { type IdleLayer, findExcessLayers } from '../../dist/volume/kept-layer-limits.js';
 import { createKeptLayers } from '../../dist/volume/kept-layers.js';
 
 function openNode(t: Test) {
   const clock = createManualClock();
-  const node = { pods: [] as Pod[], services: [] as Service[] | undefined };
+  const node = { pods: [] as Pod[], services: [] as Service[] | undefined, events: [] as string[] };
   const layers = createKeptLayers({
     directory: join(t.testdir(), 'layers'),
     clock,
     listPods: () => node.pods,
     listServices: () => node.services,
+    isTenantPod: ({ metadata }) => Promise.resolve(metadata.namespace === 'tenant'),
+    recordEvent: ({ metadata }, { reason }) => void node.events.push(`${metadata.name} ${reason}`),
   });
-  async function start(uid: string, { namespace = 'shop', value = 'web/a', image = 'one' } = {}): Promise<string> {
+  async function start(
+    uid: string,
+    { namespace = 'shop', value = 'web/a', image = 'one', limit = '0' } = {},
+  ): Promise<string> {
     const metadata = { name: uid, uid, namespace, annotations: { [dockerAnnotations.keptLayer]: value } };
-    const pod: Pod = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers: [] } };
+    const containers = [{ name: 'main', image, resources: { limits: { 'ephemeral-storage': limit } } }];
+    const pod = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers } } as unknown as Pod;
     node.pods.push(pod);
     await clock.advance(1);
-    return layers.acquire(pod, image) ?? '';
+    return (await layers.acquire(pod, image, new AbortController().signal)) ?? '';
   }
   return { node, layers, start };
 }
@@ -56,4 +63,66 @@ await t.test('a layer stays while a pod uses it or its Service lists it', async 
   t.same(await remaining([service('shop', 'b=1,a=2')]), [true, true], 'stopped');
   t.same(await remaining([service('shop', 'a=1')]), [false, true], 'scaled down');
   t.same(await remaining([service('shop', 'b=1'), service('tenant', 'a=1')]), [false, false], 'recreated');
+});
+
+await t.test('a running pod does not hold more layers by changing its image or its annotation', async (t) => {
+  const { layers, start } = openNode(t);
+  const paths = [await start('p'), await start('p', { image: 'two' }), await start('p', { value: 'web/b' })];
+  await layers.removeUnwanted();
+  t.same(
+    paths.map((path) => existsSync(path)),
+    [false, false, true],
+  );
+});
+
+await t.test("a layer above its container's limit is removed once its pod has ended", async (t) => {
+  const { node, layers, start } = openNode(t);
+  node.services = [service('shop', 'a=3')];
+  const paths = [await start('over', { limit: '64Ki' }), await start('within', { limit: '1Mi' }), await start('free')];
+  for (const path of paths) writeFileSync(join(path, 'data'), 'x'.repeat(200_000));
+  await layers.removeUnwanted();
+  t.same(node.events, [], 'a running pod is left to eviction');
+  node.pods = [];
+  await layers.removeUnwanted();
+  t.same(
+    paths.map((path) => existsSync(path)),
+    [false, true, true],
+  );
+  t.same(node.events, ['over KeptLayerRemoved']);
+});
+
+await t.test("a Service can't make a node keep any number of a tenant's layers", async (t) => {
+  const { node, layers, start } = openNode(t);
+  node.services = [service('tenant', 'a=Infinity')];
+  const paths: string[] = [];
+  for (let index = 0; index < 101; index++) paths.push(await start(`p${index}`, { namespace: 'tenant' }));
+  node.pods = [];
+  await layers.removeUnwanted();
+  t.same(
+    paths.filter((path) => !existsSync(path)),
+    [paths[0]],
+    'the oldest goes',
+  );
+});
+
+await t.test("the unused layers of a tenant's namespace share 1 GiB and 100,000 files", async (t) => {
+  const layer = (mebibytes: number, more: Partial<IdleLayer> = {}, inodes = 1): IdleLayer => ({
+    namespace: 'a',
+    isTenant: true,
+    usage: { bytes: mebibytes * 2 ** 20, inodes },
+    ...more,
+  });
+  const cases: Readonly<Record<string, readonly [layers: readonly IdleLayer[], removed: readonly number[]]>> = {
+    'the newest that fit stay': [[layer(600), layer(600), layer(400)], [1]],
+    'one that is too large does not push the others out': [[layer(2000), layer(1000)], [0]],
+    'files count': [[layer(1, {}, 60_000), layer(1, {}, 60_000)], [1]],
+    'namespaces do not share': [[layer(1000), layer(1000, { namespace: 'b' })], []],
+    'other namespaces have no such limit': [[layer(5000, { isTenant: false })], []],
+  };
+  for (const [title, [layers, removed]] of Object.entries(cases))
+    t.same(
+      [...findExcessLayers(layers).keys()].map((one) => layers.indexOf(one)),
+      removed,
+      title,
+    );
 });

@@ -100,7 +100,8 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
       const imageProbes = imageProbesOf(pod, container, image);
       const config = prepare({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault }, image);
-      const keptLayer = image && isFirst(pod, container) ? options.keptLayers?.acquire(pod, image.id) : undefined;
+      const keptLayer =
+        image && isFirst(pod, container) ? await options.keptLayers?.acquire(pod, image.id, signal) : undefined;
       return { ...config, ...(keptLayer !== undefined && { kept_layer: keptLayer }) };
     },
   };

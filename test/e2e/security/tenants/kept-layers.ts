@@ -1,0 +1,49 @@
+/** A tenant asks for the writable layers that the sandbox keeps for Compose, to leave more on the disk than its limit allows. */
+import { dockerAnnotations } from '@flotilla/api';
+import type { Test } from 'tap';
+import { busyboxImage } from '../../../hosts/containers.ts';
+import type { Machine } from '../../machines/machines.ts';
+import { until } from '../../support/until.ts';
+import type { TenantCluster } from './cluster.ts';
+
+export async function testKeptLayers(t: Test, { server, worker, addTenant }: TenantCluster): Promise<void> {
+  await t.test('a writable layer that exceeds ephemeral-storage does not outlive its pod', async (t) => {
+    const { kubectl } = await addTenant('layers');
+    /** A pod that writes a file of its own name, and ends before the kubelet has measured it. */
+    const writer = (name: string, kibibytes: number, { host }: Machine) => ({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name, annotations: { [dockerAnnotations.keptLayer]: `keeper/${name}` } },
+      spec: {
+        nodeName: host.name,
+        restartPolicy: 'Never',
+        containers: [
+          {
+            name: 'main',
+            image: busyboxImage,
+            command: ['dd', 'if=/dev/zero', `of=/left-by-${name}`, 'bs=1024', `count=${kibibytes}`],
+            resources: { limits: { 'ephemeral-storage': '1Mi' } },
+          },
+        ],
+      },
+    });
+    const annotations = { [dockerAnnotations.keptLayers]: 'modest=1,greedy=1,containerd=1' };
+    await kubectl.apply({
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name: 'keeper', annotations },
+      spec: { clusterIP: 'None' },
+    });
+    await kubectl.apply(writer('modest', 1, server), writer('greedy', 4096, server), writer('containerd', 1, worker));
+    const phases = () => kubectl('get', 'pods', '--output=jsonpath={.items[*].status.phase}');
+    await until('the pods have ended', async () => !/Pending|Running/.test(await phases()), 200);
+    await kubectl('delete', 'pods', '--all');
+
+    const leftOn = async ({ host }: Machine): Promise<string> =>
+      (await host.sh('find /var/lib/flotilla -path "*/kept-layers/*" -name "left-by-*" -printf %f || true')).trim();
+    await until('only the small layer is left', async () => (await leftOn(server)) === 'left-by-modest', 500);
+    t.equal(await leftOn(worker), '');
+    const told = () => kubectl('get', 'events', '--field-selector=reason=KeptLayerRemoved');
+    await until('the tenant is told', async () => (await told()).includes('pod/greedy'), 200);
+  });
+}
