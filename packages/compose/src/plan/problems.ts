@@ -3,11 +3,12 @@ import { isIP } from 'node:net';
 import type { StackServiceSpec } from '../stack-service/stack-service.ts';
 import { networksOf } from './network.ts';
 import { placementProblems } from './placement.ts';
-import { anonymousVolumesMax, countAnonymousVolumes } from './retention.ts';
+import { anonymousVolumesMax, countAnonymousVolumes, countedTargetLength } from './retention.ts';
 import { ends, isGlobal } from './subject.ts';
 
 /** Each of them may be a workload of its own. */
 const slotsMax = 500;
+const claimNameMaxLength = 253;
 /** They all stand in one search domain, and musl ignores a search line of more than 255 characters. */
 const networkNamesMaxLength = 108;
 
@@ -49,7 +50,9 @@ export function problemsOf(spec: StackServiceSpec): readonly string[] {
       replicas > slotsMax &&
       `a service of Compose, or one that does not always restart, may have ${slotsMax} replicas at most`,
     countAnonymousVolumes({ spec }) > anonymousVolumesMax &&
-      `the replicas of a service may have ${anonymousVolumesMax} anonymous volumes in all`,
+      `the replicas of a service may have ${anonymousVolumesMax} anonymous volumes in all, and a long path counts once for each ${countedTargetLength} characters`,
+    mounts.some(({ type: kind, source = '' }) => kind === 'volume' && source.length > claimNameMaxLength) &&
+      `the name of a volume may have ${claimNameMaxLength} characters at most`,
   ];
   return problems.filter((problem) => problem !== false);
 }

@@ -63,10 +63,13 @@ function volumeSlots(spec: StackServiceSpec): readonly string[] {
 
 /** The status lists every anonymous volume of every replica, and must fit into the store. */
 export const anonymousVolumesMax = 5_000;
+/** The status repeats a volume's target for each replica, so a target counts once for each such length. */
+export const countedTargetLength = 200;
 
 export function countAnonymousVolumes(subject: VolumeSubject): number {
   const { spec } = subject;
-  return anonymousTargets(subject).length * (isGlobal(spec) ? 1 : (spec.replicas ?? 1));
+  const weights = anonymousTargets(subject).map(({ length }) => Math.ceil(length / countedTargetLength));
+  return weights.reduce((sum, weight) => sum + weight, 0) * (isGlobal(spec) ? 1 : (spec.replicas ?? 1));
 }
 
 interface RecordInput {
