@@ -11,7 +11,7 @@ import type { RunHook } from '../probe/check.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import type { VolumePaths } from '../volume/pod-volumes.ts';
 import type { ContainerStart, RuntimeConfigs } from './config/runtime-configs.ts';
-import { withoutSecrets } from './config/secret-references.ts';
+import { withoutSecrets } from '../pod/secret-references.ts';
 import type { ContainerStops } from './container-stops.ts';
 import { type ImagePuller, ensureVolumeImages } from './image-pull.ts';
 

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
 import { codeOf } from '@flotilla/base';
 import { type Mount, parseEntry } from '@flotilla/cri';
-import { withheldErrorMessage } from '../container/config/secret-references.ts';
+import { withheldErrorMessage } from './secret-references.ts';
 import { containerOf } from './pod-spec.ts';
 import { identityOf } from './pod-identity.ts';
 import type { ContainerView } from './pod-view.ts';

@@ -5,7 +5,7 @@ import { type Container, type EnvVar, type Pod, events, secrets } from '@flotill
 import { type Logger, OperatingError } from '@flotilla/base';
 import type { ImageService } from '@flotilla/cri';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
-import { withheldErrorMessage } from '../../dist/container/config/secret-references.js';
+import { withheldErrorMessage } from '../../dist/pod/secret-references.js';
 import { type KubeletBench, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 
 const marked = 'qzxhunter2';

@@ -18,7 +18,7 @@ import { type ContainerInput, containerConfig, sandboxConfig } from './container
 import type { NodeDns } from './dns-config.ts';
 import { containerEnvironment } from './environment.ts';
 import { hostsMount, podNames, type PodNames } from './host-names.ts';
-import { withoutSecrets } from './secret-references.ts';
+import { withoutSecrets } from '../../pod/secret-references.ts';
 import { checkNonRoot } from './security-context.ts';
 import type { ServiceCache } from './service-variables.ts';
 

@@ -7,7 +7,7 @@
  */
 import type { Container } from '@flotilla/api';
 import { OperatingError, codeOf } from '@flotilla/base';
-import { referencedVariables } from '../../pod/pod-spec.ts';
+import { referencedVariables } from './pod-spec.ts';
 
 /** Returns the message to show in place of a set-up error of this container, or undefined if such an error can't quote a Secret. */
 export function withheldErrorMessage(container: Container): string | undefined {
