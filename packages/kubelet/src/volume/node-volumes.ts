@@ -19,7 +19,7 @@ import {
   volumeNodeLabel,
 } from '@flotilla/api';
 import { type ApiClient, createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
-import type { Clock, Logger, TaskGroup } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, messageOf } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 
 export interface NodeVolumesOptions {
@@ -59,8 +59,7 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
         if (own?.wasCreated === false && exists) created.push(own.name);
         if (own?.wasCreated === true && !exists) missing.push(own.name);
       } else if (volume.spec.persistentVolumeReclaimPolicy === 'Delete') {
-        if (own) await removeTree(join(directory, own.name));
-        removed.push(volume.metadata.name);
+        if (!own || (await tryRemove(join(directory, own.name), logger))) removed.push(volume.metadata.name);
       }
     }
     if (informer.list().length > 0) queue.addAfter('volumes', recheckMs);
@@ -84,6 +83,17 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
     await runWorkers(queue, { workers: 1, reconcile, signal, logger }).finally(() => queue.close());
   });
   return enqueue;
+}
+
+/** A pod that still writes to a deleted claim can make the removal fail. That must not hold up the node's other volumes. */
+async function tryRemove(path: string, logger: Logger): Promise<boolean> {
+  try {
+    await removeTree(path);
+    return true;
+  } catch (error) {
+    logger.warn('failed to remove a released volume; trying again later', { path, reason: messageOf(error) });
+    return false;
+  }
 }
 
 /** Replaces the link in one step: a pod may be mounting a volume. */

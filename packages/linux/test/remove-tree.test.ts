@@ -1,0 +1,69 @@
+import { once } from 'node:events';
+import { execFileSync, spawn } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { removeTree } from '@flotilla/linux';
+import { exchangeLoop } from './support/exchange-loop.ts';
+
+const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
+const names = Array.from({ length: 30 }, (_, index) => `file-${index}`);
+
+function temporaryDirectory(t: Test): string {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-remove-'));
+  t.teardown(() => removeTree(directory));
+  return directory;
+}
+
+function createFiles(directory: string): string {
+  mkdirSync(directory, { recursive: true });
+  for (const name of names) writeFileSync(join(directory, name), '');
+  return directory;
+}
+
+void t.test('a tree, a file or a symlink is removed, and the target of a symlink stays', async (t) => {
+  const directory = temporaryDirectory(t);
+  const outside = createFiles(join(directory, 'outside'));
+  createFiles(join(directory, 'tree/a/b'));
+  for (const link of ['link', 'tree/a/link']) symlinkSync(outside, join(directory, link));
+  writeFileSync(join(directory, 'file'), '');
+  for (const name of ['tree', 'link', 'file', 'absent']) await removeTree(join(directory, name));
+  t.same(readdirSync(directory), ['outside']);
+  t.equal(readdirSync(outside).length, names.length);
+});
+
+void t.test('very deep trees, closed directories and names that are not UTF-8 are removed', onLinux, async (t) => {
+  const tree = createFiles(join(temporaryDirectory(t), 'tree'));
+  writeFileSync(Buffer.from(join(tree, '\xff'), 'latin1'), '');
+  execFileSync('perl', ['-e', 'mkdir "deep" and chdir "deep" or die for 1 .. 1000; mkdir "closed", 0'], { cwd: tree });
+  await removeTree(tree);
+  t.notOk(existsSync(tree));
+});
+
+void t.test(
+  'a directory that is exchanged with a symlink during the removal deletes nothing outside',
+  onLinux,
+  async (t) => {
+    const directory = temporaryDirectory(t);
+    const outside = createFiles(join(directory, 'outside'));
+    for (let round = 0; round < 20; round += 1) {
+      const volume = join(directory, `volume-${round}`);
+      const paths = Array.from({ length: 10 }, (_, index) => join(volume, `pair-${index}`)).flatMap((pair) => {
+        createFiles(join(pair, 'way'));
+        symlinkSync(outside, join(pair, 'link'));
+        return [join(pair, 'way'), join(pair, 'link')];
+      });
+      const [file = '', ...args] = exchangeLoop(paths);
+      const attacker = spawn(file, args);
+      await once(attacker.stdout, 'data');
+      // The removal may lose the race and fail. Its caller then tries again.
+      await Promise.allSettled([removeTree(volume)]);
+      attacker.kill();
+      await once(attacker, 'exit');
+      await removeTree(volume);
+    }
+    t.equal(readdirSync(outside).length, names.length);
+    t.same(readdirSync(directory), ['outside']);
+  },
+);
