@@ -131,9 +131,9 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
         throw new OperatingError('SANDBOX_NOT_READY', `the sandbox ${pod_sandbox_id} is not ready`);
       }
       mkdirSync(dirname(join(sandbox_config.log_directory, config.log_path)), { recursive: true });
-      await fillVolumes(options.endpoint, config);
       const place = { sandbox: sandbox_config, seccompDirectory, userFrom: await imageForUser(config) };
       const id = await pins.createWith(config.mounts, async (mounts) => {
+        await fillVolumes(options.endpoint, { ...config, mounts });
         const request = {
           pod_sandbox_id,
           config: containerConfigToWire({ ...config, mounts }, place),

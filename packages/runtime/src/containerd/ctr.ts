@@ -33,16 +33,15 @@ export async function readDockerSettings(
   return { healthcheck, volumes };
 }
 
-/** Fills the container's empty volumes that ask for it, with the sandbox runtime's own step. @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * Fills the container's empty volumes that ask for it, with the sandbox runtime's own step. Each `subPath` must be at its pin,
+ * because symlinks are followed here.
+ * @throws OperatingError `INVALID_CONTAINER`
+ */
 export async function fillVolumes(endpoint: string, { image, mounts }: ContainerConfig): Promise<void> {
   const steps = mounts
     .filter((mount) => mount.fills_from_image === true && mayBeEmpty(mount.host_path))
-    // A subPath is resolved already. If it has a symlink now, a container put it there, and the step fails.
-    .map(({ host_path: source, container_path: path, is_sub_path: isSubPath }): Step => [
-      'fill_volume',
-      isSubPath === true ? source : realpathSync(source),
-      join('/', path),
-    ]);
+    .map(({ host_path: source, container_path: path }): Step => ['fill_volume', realpathSync(source), join('/', path)]);
   if (steps.length === 0) return;
   const perl = ['perl', ...initArguments([['mount_root', '.', ''], ...steps])];
   const argv = ['unshare', '--mount', '--propagation=private', 'sh', '-c', withImageScript, 'sh', image.image, ...perl];

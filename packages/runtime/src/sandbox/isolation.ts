@@ -179,9 +179,11 @@ function sharedBy(config: PodSandboxConfig) {
 }
 
 function cannotFollow(mount: Mount): boolean {
-  return (
-    followsMachine(mount) && existsSync(mount.host_path) && mountOf(realpathSync(mount.host_path))?.isShared !== true
-  );
+  const { host_path: path, is_sub_path: isSubPath = false } = mount;
+  if (!followsMachine(mount)) return false;
+  // A symlink in a subPath is a container's. Following it would tell the pod what exists on the machine.
+  if (isSubPath) return mountOf(path)?.isShared !== true;
+  return existsSync(path) && mountOf(realpathSync(path))?.isShared !== true;
 }
 
 function notSharedNotice(pod: PodSandboxMetadata, { host_path: path }: Mount): RuntimeNotice {
