@@ -1,5 +1,6 @@
 /** Container runtimes: sandbox, process and containerd. */
 export { checkContainerd, endContainerdPods, openContainerdRuntime } from './containerd/open-containerd.ts';
+export { checkRunc } from './containerd/runc-version.ts';
 export { ignoredFieldsOf, rejectedFieldsOf } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
 export {

@@ -9,6 +9,7 @@ import { nodes } from '@flotilla/api';
 import { OperatingError, messageOf, syncDirectory } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
+import { checkRunc } from '@flotilla/runtime';
 import { learnersDue, listMembers, markCandidate } from '../components/host/membership/members.ts';
 import { faultTolerance } from '../components/host/membership/voters.ts';
 import { checkPodNetwork } from '../node/pod-network.ts';
@@ -110,8 +111,9 @@ async function takeOver(known: MachineRecord, request: MachineRequest, options: 
 async function checkMachine(
   request: MachineRequest,
   earlier: MachineRecord | undefined,
-  { state, clock }: SetUpOptions,
+  { state, clock, report }: SetUpOptions,
 ): Promise<void> {
+  const runtime = request.runtime ?? earlier?.runtime ?? { type: 'sandbox' };
   const foundsStore = request.type === 'init' && !request.datastore;
   const ports = [...preflight.portsOf(roleOf(request)), ...(foundsStore ? preflight.memberPorts : [])];
   preflight.refuse([
@@ -119,8 +121,10 @@ async function checkMachine(
     ...preflight.clockProblems(clock.wallMs()),
     // The VXLAN device of an earlier attempt may still have its port.
     ...(await preflight.portProblems(ports.filter(({ protocol }) => !earlier || protocol === 'tcp'))),
-    ...(await preflight.runtimeProblems(request.runtime ?? earlier?.runtime ?? { type: 'sandbox' })),
+    ...(await preflight.runtimeProblems(runtime)),
   ]);
+  const warning = runtime.type === 'containerd' ? await checkRunc() : undefined;
+  if (warning !== undefined) report(`warning: ${warning}`);
 }
 
 /** A command that has passed its checks. */

@@ -1,0 +1,26 @@
+/** Under containerd, runc creates a container's mount points and masks. Old versions let another container of the pod redirect them. */
+import { runProgram } from '@flotilla/base/child-process';
+import { isInstalled, toolEnvironment } from '@flotilla/linux';
+
+/** Minor version of runc 1 → its first patch release with the fixes of CVE-2024-45310 and CVE-2025-31133. Later ones all have them. */
+const firstFixedPatch = new Map([
+  [2, 8],
+  [3, 3],
+]);
+
+/** Returns a warning if the output of `runc --version` names a version that lacks the fixes. */
+export function runcVersionWarning(output: string): string | undefined {
+  const [, version, minor, patch] = /^runc version (1\.(\d+)\.(\d+)\S*)/.exec(output) ?? [];
+  if (version === undefined || Number(minor) > 3) return undefined;
+  if (Number(patch) >= (firstFixedPatch.get(Number(minor)) ?? Infinity)) return undefined;
+  return (
+    `runc ${version} lets a hostile pod reach this machine's files (CVE-2024-45310, CVE-2025-31133), unless your distribution has ` +
+    'patched it: before you run pods that you do not trust, install runc 1.2.8, 1.3.3 or later'
+  );
+}
+
+/** Returns a warning if the machine's runc is too old. containerd may be configured with another program, which is not checked. */
+export async function checkRunc(): Promise<string | undefined> {
+  if (!isInstalled('runc')) return undefined;
+  return runcVersionWarning((await runProgram(['runc', '--version'], { env: toolEnvironment() })).stdout);
+}
