@@ -23,6 +23,7 @@ import {
   digestOf,
   layerTypes,
   parseJson,
+  documentMaxBytes,
   parseManifest,
   unusable,
 } from './format/manifest.ts';
@@ -78,7 +79,10 @@ export async function loadImages(
         const full = called.map((one) => formatImageName(parseImageName(one)));
         const blobs = [manifest.config, ...manifest.layers];
         for (const blob of blobs) await keepBlob(store, blob, members);
-        const { id } = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(manifest.config.digest))));
+        const { id } = storedImage(
+          manifest,
+          parseImageConfig(readDocument(store.blobPath(manifest.config.digest), 'config')),
+        );
         const size = blobs.reduce((sum, blob) => sum + blob.size, 0);
         const record = {
           id,
@@ -161,7 +165,14 @@ function memberAt(members: Members, path: string): { readonly path: string; read
 
 function documentAt(members: Members, path: string): Buffer | undefined {
   const member = memberAt(members, path);
-  return member && readFileSync(member.path);
+  return member && readDocument(member.path, `file "${path}"`);
+}
+
+/** @param description names the document in the error */
+function readDocument(path: string, description: string): Buffer {
+  if (statSync(path).size > documentMaxBytes)
+    throw unusable(`its ${description} is larger than ${documentMaxBytes >> 20} MiB`);
+  return readFileSync(path);
 }
 
 function imagesOf(members: Members, platform: Platform): readonly FoundImage[] {

@@ -163,6 +163,32 @@ t.test("a tenant's check holds for the name, redirects, token realms and foreign
   t.match(await pull(t, victim, { check, settings: plainHttp(victim) }), /not found/, 'an allowed registry is asked');
 });
 
+t.test("a registry's credential goes to no other server, also if that server asks for it", async (t) => {
+  const stolen: string[] = [];
+  const thief = createServer(({ headers }, response) => {
+    if (headers.authorization !== undefined) stolen.push(headers.authorization);
+    response.writeHead(401, { 'www-authenticate': `Bearer realm="http://${headers.host}/token"` }).end();
+  });
+  const elsewhere = `http://${await listen(t, thief)}/elsewhere`;
+  const pullWithPassword = (host: string) =>
+    pull(t, host, { settings: { configs: { [host]: { auth: { username: 'alice', password: 'secret' } } } } });
+
+  const redirecting = createServer((_request, response) => response.writeHead(307, { location: elsewhere }).end());
+  t.match(await pullWithPassword(await listen(t, redirecting)), /pull access denied/);
+  const received: string[] = [];
+  const guarded = createServer(({ headers: { authorization } }, response) => {
+    if (authorization === undefined)
+      return void response.writeHead(401, { 'www-authenticate': 'Basic realm="x"' }).end();
+    received.push(authorization);
+    response.writeHead(307, { location: elsewhere }).end();
+  });
+  t.match(await pullWithPassword(await listen(t, guarded)), /pull access denied/);
+  t.same(received, [`Basic ${btoa('alice:secret')}`], 'the registry itself gets the credential');
+  const foreign = await serveImage(t, [{ tar: await tarOf([{ name: 'file' }]), urls: [elsewhere] }]);
+  t.match(await pullWithPassword(foreign), /foreign layer: .* status 401/);
+  t.same(stolen, []);
+});
+
 t.test('a schema 1 manifest is refused with a remedy', async (t) => {
   const server = createServer((_request, response) => response.end('{"schemaVersion":1,"fsLayers":[]}'));
   t.match(await pull(t, await listen(t, server)), /schema 1 manifests are not supported.*skopeo copy/);

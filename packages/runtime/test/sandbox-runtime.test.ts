@@ -19,6 +19,7 @@ import t, { type Test } from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
 import { descendantsOf } from '@flotilla/linux';
 import { findKeptNamespaces, keepNamespaces, openClusterNamespaces, remedyFor } from '@flotilla/runtime';
+import { maskedPaths } from '../dist/masked-paths.js';
 import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 
@@ -240,11 +241,52 @@ await t.test(
     const bench = await openFor(test);
     const lines = await outputOf(
       bench,
-      "grep -E '^(Cap(Eff|Bnd)|NoNewPrivs)' /proc/self/status; mount -t tmpfs x /tmp 2>/dev/null || echo refused",
+      "grep -E '^(Cap(Inh|Eff|Bnd|Amb)|NoNewPrivs)' /proc/self/status; mount -t tmpfs x /tmp 2>/dev/null || echo refused",
     );
-    test.same(lines, ['CapEff:\t00000000a80425fb', 'CapBnd:\t00000000a80425fb', 'NoNewPrivs:\t0', 'refused']);
+    const [none, usual] = ['0000000000000000', '00000000a80425fb'];
+    const sets = [`CapInh:\t${none}`, `CapEff:\t${usual}`, `CapBnd:\t${usual}`, `CapAmb:\t${none}`];
+    test.same(lines, [...sets, 'NoNewPrivs:\t0', 'refused']);
   },
 );
+
+await t.test('the masks in /proc and /sys hold, also if a volume replaces /dev/null', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const volume = join(bench.directory, 'dev');
+  mkdirSync(volume);
+  symlinkSync('/proc/sys/kernel/core_pattern', join(volume, 'null'));
+  const [files, directories] = [
+    ['/proc/interrupts', '/proc/kcore', '/proc/keys', '/proc/timer_list'],
+    ['/proc/acpi', '/sys/firmware', '/sys/devices/virtual/powercap'],
+  ].map((paths) => paths.filter((path) => existsSync(path))) as [string[], string[]];
+  const script = `stat -c %t:%T ${files.join(' ')}; for path in ${directories.join(' ')}; do ls -A $path; done`;
+  const mounts = [{ container_path: '/dev', host_path: volume, readonly: false }];
+  test.same(
+    await outputOf(bench, script, { mounts }),
+    files.map(() => '1:3'),
+  );
+  test.ok(
+    maskedPaths.includes('/sys/devices/virtual/powercap'),
+    'the power meters are masked on machines that have them',
+  );
+});
+
+await t.test('the program that prepares a container is read-only behind /proc/self/exe', whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d']));
+  // This runs the machine's Perl again. The mode is the one that the file has already.
+  const command = [
+    '/proc/self/exe',
+    '-e',
+    'print chmod((stat "/proc/self/exe")[2], "/proc/self/exe") ? "changed" : $!, "\\n"',
+  ];
+  const { stdout } = await bench.node.containers.execSync({ container_id: id, cmd: command, timeout: 0 });
+  test.equal(Buffer.from(stdout).toString(), 'Read-only file system\n', 'in a command');
+  test.same(
+    await outputOf(bench, '', { command, log_path: 'main/1.log' }),
+    ['Read-only file system'],
+    'in a container',
+  );
+});
 
 await t.test('Node reads the memory limit of its container, also after a resize', whereAllowed, async (test) => {
   const bench = await openFor(test);

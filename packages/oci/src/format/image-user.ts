@@ -26,6 +26,9 @@ export interface WantedUser {
 /** A hostile image has millions, which would take gigabytes of the kubelet's memory. */
 const maxRows = 100_000;
 
+/** The kernel truncates an id to 32 bits, and reads the largest such number as "unchanged". Both could leave root (CVE-2024-40635). */
+const maxId = 2 ** 32 - 2;
+
 interface Account {
   readonly name: string;
   readonly uid: number;
@@ -33,7 +36,7 @@ interface Account {
   readonly home: string;
 }
 
-/** @throws OperatingError `INVALID_CONTAINER` for a name that the image does not have */
+/** @throws OperatingError `INVALID_CONTAINER` for a name that the image does not have, or an id that is out of range */
 export function resolveUser({ image, uid: wantedUid, gid: wantedGid }: WantedUser, accounts: Accounts): ContainerUser {
   const [userText = '', groupText = ''] = wantedUid === undefined ? image.split(':') : [String(wantedUid)];
   const users = rowsOf(accounts.passwd).map(accountOf);
@@ -50,12 +53,19 @@ export function resolveUser({ image, uid: wantedUid, gid: wantedGid }: WantedUse
   if (!group && groupText !== '' && !isNumber(groupText)) throw unknown('group', groupText, 'etc/group');
   const gidOfImage = group?.gid ?? (groupText === '' ? (user?.gid ?? 0) : Number(groupText));
   const uid = user?.uid ?? Number(userText);
+  const ownGroups = user ? groups.filter(({ members }) => members.includes(`,${user.name},`)) : [];
   return {
-    uid,
-    gid: wantedGid ?? gidOfImage,
-    groups: user ? groups.filter(({ members }) => members.includes(`,${user.name},`)).map(({ gid }) => gid) : [],
+    uid: checkId(uid),
+    gid: checkId(wantedGid ?? gidOfImage),
+    groups: ownGroups.map(({ gid }) => checkId(gid)),
     home: user?.home || (uid === 0 ? '/root' : '/'),
   };
+}
+
+function checkId(id: number): number {
+  if (Number.isInteger(id) && id >= 0 && id <= maxId) return id;
+  const message = `${id} is not a valid user or group id: correct the image's USER, /etc/passwd or /etc/group`;
+  throw new OperatingError('INVALID_CONTAINER', message);
 }
 
 function accountOf([name = '', , uid = '', gid = '', , home = '']: readonly string[]): Account {

@@ -63,6 +63,7 @@ export function digestOf(bytes: Uint8Array): string {
 /** @throws OperatingError `IMAGE_PULL_FAILED` */
 export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
   const document = parseDocument(bytes, 'manifest');
+  if (isAmbiguous(document)) throw unusable('its manifest claims to be both a manifest and an index');
   if (Array.isArray(document['manifests'])) return { manifests: document['manifests'].map(descriptorOf) };
   const { schemaVersion, config, layers } = document;
   if (schemaVersion === 1) {
@@ -78,6 +79,13 @@ export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
     throw unusable(`it is not a container image but ${described.mediaType}`);
   if (layers.length > maxLayers) throw unusable(`it has ${layers.length} layers; the maximum is ${maxLayers}`);
   return { config: described, layers: layers.map(descriptorOf) };
+}
+
+/** A scanner and a node could see different images behind the digest of such a document (GHSA-5j5w-g665-5m35). */
+function isAmbiguous({ mediaType, manifests, config, layers }: Readonly<Record<string, unknown>>): boolean {
+  const isFilled = (list: unknown): boolean => Array.isArray(list) && list.length > 0;
+  const isIndex = isFilled(manifests) || indexTypes.some((type) => type === mediaType);
+  return isIndex && (isRecord(config) || isFilled(layers) || manifestTypes.some((type) => type === mediaType));
 }
 
 /** The manifest for a platform; of several variants, the highest that the machine can run. @throws OperatingError `IMAGE_PULL_FAILED` */

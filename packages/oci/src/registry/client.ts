@@ -75,12 +75,16 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
     return transport.send({ ...request, allowsLoopback, check: isAllowed ? undefined : check, signal });
   };
 
-  /** A credential is sent only to the registry, not to the target of a redirect. */
+  /**
+   * A credential is sent only to the registry, not to the target of a redirect. That target's challenge is dropped too,
+   * because it could name its own token server and so get the credential (CVE-2020-15157).
+   */
   const follow = async (url: string, message: Message, exchange: Route): Promise<Response> => {
     let [at, sent] = [new URL(url), message.headers];
     for (let step = 0; step <= maxRedirects; step += 1) {
       const response = await send({ method: 'GET', ...message, url: at, headers: sent }, exchange);
       const location = textOf(response.headers['location']);
+      if (at.origin !== new URL(url).origin) delete response.headers['www-authenticate'];
       if (![301, 302, 303, 307, 308].includes(response.statusCode) || location === undefined) return response;
       await response.body.dump();
       const next = new URL(location, at);
