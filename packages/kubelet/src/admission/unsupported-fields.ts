@@ -100,6 +100,8 @@ const rules: Readonly<Record<string, (value: unknown) => boolean>> = {
   'PodSecurityContext.seccompProfile': confines,
   'SecurityContext.appArmorProfile': confines,
   'SecurityContext.seccompProfile': confines,
+  // The API accepts an empty name, which must not pass for no profile (CVE-2023-2431).
+  'SeccompProfile.localhostProfile': (value) => value !== undefined,
   'VolumeMount.mountPropagation': (value) => value === 'Bidirectional',
   'SecurityContext.allowPrivilegeEscalation': (value) => value === false,
 };

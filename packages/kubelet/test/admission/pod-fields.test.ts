@@ -121,6 +121,7 @@ t.test('a pod that must not run without a field starts nothing, and its status n
       { securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: 'own.json' } } },
       /\.localhostProfile$/,
     ],
+    [{ securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: '' } } }, /\.localhostProfile$/],
     [{ containers: [huge] }, /: hugepages-2Mi$/],
     [
       { resources: { limits: { memory: '100Mi' } }, containers: [main(['true']), main(['true'], { name: 'second' })] },

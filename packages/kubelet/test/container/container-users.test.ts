@@ -1,7 +1,9 @@
 import { chmodSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import type { Container } from '@flotilla/api';
+import type { Container, Pod } from '@flotilla/api';
+import type { Image } from '@flotilla/cri';
+import { checkNonRoot } from '../../dist/container/config/security-context.js';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { openSandboxKubelet } from '../support/sandbox-kubelet.ts';
@@ -54,4 +56,14 @@ await t.test("runAsNonRoot holds for plain processes, which have the kubelet's u
   test.match(await bench.configErrorOf('zero'), /breaks non-root policy/);
   if (isRoot) test.match(await bench.configErrorOf('unnamed'), /will run as root/);
   else await bench.podUntil('unnamed', isReady);
+});
+
+await t.test("runAsNonRoot refuses an image's uid that a runtime could truncate to root", async (test) => {
+  const pod = { spec: { securityContext: { runAsNonRoot: true } } } as Pod;
+  const check = (value: number) => () =>
+    checkNonRoot(pod, main(['true']), { image: { uid: { value }, username: '' } as Image, defaultUser: 0 });
+  for (const uid of [1, 2 ** 31 - 1]) test.doesNotThrow(check(uid));
+  test.throws(check(0), /will run as root/);
+  for (const uid of [2 ** 31, 2 ** 32 - 1, 2 ** 32, -1, -(2 ** 32)])
+    test.throws(check(uid), /invalid user id/, `${uid}`);
 });

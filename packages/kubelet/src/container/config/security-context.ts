@@ -51,6 +51,9 @@ interface UserSources {
   readonly defaultUser: number;
 }
 
+/** The largest value of `runAsUser`. */
+const maxUserId = 2 ** 31 - 1;
+
 /** Enforces `runAsNonRoot`. @throws OperatingError `CONTAINER_CONFIG` */
 export function checkNonRoot(pod: Pod, container: Container, { image, defaultUser }: UserSources): void {
   const settings = { ...pod.spec.securityContext, ...container.securityContext };
@@ -63,6 +66,9 @@ export function checkNonRoot(pod: Pod, container: Container, { image, defaultUse
       `container has runAsNonRoot and image has non-numeric user (${image.username}), cannot verify user is non-root`,
     );
   }
-  if ((image?.uid?.value ?? defaultUser) === 0)
-    throw violation('container has runAsNonRoot and image will run as root');
+  const uid = image?.uid?.value ?? defaultUser;
+  if (uid === 0) throw violation('container has runAsNonRoot and image will run as root');
+  // A runtime that truncates the number to 32 bits could arrive at root (CVE-2024-40635).
+  if (image?.uid && (uid < 0 || uid > maxUserId))
+    throw violation(`container has runAsNonRoot and image has an invalid user id (${uid}): set runAsUser`);
 }
