@@ -234,3 +234,14 @@ t.test('flags that tune what is built otherwise here are taken, and told', (t) =
   });
   t.end();
 });
+
+t.test('a negative retention of history is refused', async (t) => {
+  for (const [mode, retention] of [
+    ['revision', '-1'],
+    ['periodic', '-1'],
+    ['periodic', '-5m'],
+  ]) {
+    const flags = [`--auto-compaction-mode=${mode}`, `--auto-compaction-retention=${retention}`];
+    t.throws(() => parse(...flags), /--auto-compaction-retention: "-/, flags.join(' '));
+  }
+});

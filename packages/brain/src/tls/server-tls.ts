@@ -74,6 +74,8 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
     const isSilent = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'].includes(codeOf(error) ?? '');
     if (isSilent) logger.debug('a TLS handshake was not completed', fields);
     else warn('a TLS handshake failed', fields);
+    // Node only reports a handshake that has timed out, and leaves its socket open (CVE-2026-73500).
+    secured.destroy();
   });
   return (socket) => {
     const { current } = credentials;

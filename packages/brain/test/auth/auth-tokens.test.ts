@@ -3,9 +3,10 @@ import { type KeyObject, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { type JWTPayload, SignJWT } from 'jose';
 import t, { type Test } from 'tap';
-import { systemClock } from '@flotilla/base';
+import { type Logger, systemClock } from '@flotilla/base';
 import { type BrainOptions, brainSettings } from '@flotilla/brain';
 import { hasEtcd, startEtcd } from '@flotilla/store/test/support/etcd';
 import { type TestClient, connect, planCluster, startAll } from '../support/cluster.ts';
@@ -250,4 +251,20 @@ t.test('bad token options stop the start and say why', async (t) => {
     await t.rejects(startAll(plan), { code: 'INVALID_OPTIONS', message });
     await plan.clean();
   }
+});
+
+t.test('no password is in the log at any level, whether a login succeeds or fails', async (t) => {
+  const lines: string[] = [];
+  const record = (...entry: unknown[]): void => void lines.push(inspect(entry, { depth: 10 }));
+  const logger: Logger = { debug: record, info: record, warn: record, error: record, child: () => logger };
+  const client = await startOne(t, {}, { logger });
+  const { auth } = client;
+  await auth.UserAdd({ name: 'u', password: 'marked-first' });
+  await enable(client);
+  await auth.UserChangePassword({ name: 'u', password: 'marked-second' }, await login(client));
+  await auth.Authenticate({ name: 'u', password: 'marked-second' });
+  for (const name of ['u', 'nobody'])
+    await t.rejects(auth.Authenticate({ name, password: 'marked-wrong' }), /authentication failed/);
+  t.ok(lines.length > 0);
+  t.notMatch(lines.join('\n'), 'marked-');
 });

@@ -139,6 +139,28 @@ t.test('a list of revoked certificates needs a CA, must be one, and its last goo
   t.ok(log.some((line) => line.includes('keeping the previous ones')));
 });
 
+t.test('a revoked certificate is refused on both ports if HTTP has a port of its own', async (t) => {
+  const files = await certificateFiles(t);
+  const [server, gone] = [await files.make('server'), await files.make('gone')];
+  const list = join(files.directory, 'list.crl');
+  await writeFile(list, await files.authority.revoke([pem(gone).cert]));
+  const spare = await planCluster(1);
+  t.teardown(() => spare.clean());
+  const httpUrl = `https://${spare.endpoints[0]}`;
+  const { target } = await startOne(t, {
+    'cert-file': server.cert,
+    'key-file': server.key,
+    'trusted-ca-file': files.ca,
+    'client-crl-file': list,
+    'listen-client-http-urls': [httpUrl],
+  });
+  const { ca } = files.authority;
+  t.equal(await put(target, { ca, ...pem(server) }), 'ok');
+  t.match(await get(`${httpUrl}/version`, { ca, ...pem(server) }), /^200 /);
+  t.equal(await put(target, { ca, ...pem(gone) }), 'RpcError');
+  await t.rejects(get(`${httpUrl}/version`, { ca, ...pem(gone) }), { code: /ECONNRESET|EPIPE/ });
+});
+
 t.test('versions and cipher suites are those that were asked for', async (t) => {
   const files = await certificateFiles(t);
   const server = await files.make('server');
