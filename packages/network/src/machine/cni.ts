@@ -134,6 +134,7 @@ function isPlugin(value: unknown): value is Plugin {
 }
 
 function programOf({ type }: Plugin, directories: readonly string[]): string {
+  if (type.includes('/')) throw failure(`the CNI plugin type "${type}" must be a file name, not a path`);
   const program = directories.map((directory) => join(directory, type)).find((path) => existsSync(path));
   if (program === undefined) throw failure(`the CNI plugin "${type}" is not in ${directories.join(', ')}`);
   return program;
