@@ -5,7 +5,7 @@ function terminal(rows: number, columns: number) {
   const written: string[] = [];
   return {
     written,
-    screen: createLiveScreen({ isTerminal: true, rows, columns, write: (text) => written.push(text) }),
+    screen: createLiveScreen({ isTerminal: true, rows, columns, writeRaw: (text) => written.push(text) }),
   };
 }
 
@@ -35,5 +35,13 @@ void t.test('without a picture a line is just a line', (t) => {
   const { screen, written } = terminal(24, 80);
   screen.print('x');
   t.same(written, ['x\n']);
+  t.end();
+});
+
+void t.test('control characters in a picture or a line do not reach the terminal', (t) => {
+  const { screen, written } = terminal(24, 80);
+  screen.print('a\x1b[2J\rb\nc');
+  screen.draw(() => ['\x1b[1;31md\x1b[0m\x9b2J']);
+  t.same(written, ['a b\nc\n', `${enter}${clear}d`]);
   t.end();
 });

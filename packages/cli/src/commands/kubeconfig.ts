@@ -22,7 +22,7 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
   if (merge === undefined) {
     if (keepsContext) throw new OperatingError('INVALID_OPTIONS', '--keep-context needs --merge');
     const kubeconfig = ofMachine ?? chooseLocalState(flags).kubeconfig;
-    return screen.write(flags.path === true ? `${kubeconfig}\n` : readFileSync(kubeconfig, 'utf8'));
+    return screen.writeRaw(flags.path === true ? `${kubeconfig}\n` : readFileSync(kubeconfig, 'utf8'));
   }
   if (ofMachine !== undefined) {
     throw new OperatingError(

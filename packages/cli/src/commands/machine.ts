@@ -10,6 +10,7 @@ import { ownCommand, pathWord } from '../terminal/hints.ts';
 import { type TimeoutFlag, createPodWait } from '../terminal/pod-wait.ts';
 import { type ClusterChoice, chooseKubeconfig, chooseMachine, stateOfKubeconfig } from './choose-cluster.ts';
 import type { ProgramContext } from './context.ts';
+import { writeReport } from '../terminal/screen.ts';
 
 export interface StateFlags {
   readonly stateDir: string;
@@ -155,7 +156,7 @@ export async function stopPods(flags: StateFlags & TimeoutFlag, program: Program
 /** The warning is shown with `--yes` too. */
 function confirmation({ yes = false }: LeaveFlags, question: string): (warning: string) => Promise<void> {
   return async (warning) => {
-    process.stderr.write(`${warning}\n`);
+    writeReport(warning);
     if (yes) return;
     if (!process.stdin.isTTY)
       throw new OperatingError('NOT_CONFIRMED', 'this would strand these claims: confirm with --yes');

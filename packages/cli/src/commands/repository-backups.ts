@@ -16,6 +16,7 @@ import { sizeText, timeText } from '../terminal/units.ts';
 import { aftermath } from './backup.ts';
 import type { ProgramContext } from './context.ts';
 import { type SetUpFlags, type StateFlags, machineContext, machineFlags, nextSteps, withService } from './machine.ts';
+import { writeReport } from '../terminal/screen.ts';
 
 type RepositoryFlags = Partial<RequiredFlags>;
 
@@ -94,8 +95,8 @@ export async function now(flags: StateFlags, program: ProgramContext): Promise<v
 }
 
 export async function list(flags: BackupListFlags, program: ProgramContext): Promise<void> {
-  const report = (text: string): void => void process.stderr.write(`${text}\n`);
-  const backups = await maintenance.listBackups(readAccess(flags), { ...machineContext(flags, program), report });
+  const context = { ...machineContext(flags, program), report: writeReport };
+  const backups = await maintenance.listBackups(readAccess(flags), context);
   if (flags.output === 'json') {
     const items = backups.map(({ id, takenMs, clusterId: cluster, run, subject, sizeBytes, isEmpty }) => ({
       id,

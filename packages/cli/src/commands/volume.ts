@@ -13,6 +13,7 @@ import { printable, textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from './choose-cluster.ts';
 import { withClient } from './with-client.ts';
+import { writeReport } from '../terminal/screen.ts';
 
 interface ClusterOptions extends KubeconfigChoice {
   readonly namespace: string;
@@ -29,13 +30,12 @@ interface ArchiveOptions extends ClaimOptions {
   readonly archive: string;
 }
 
-const report = (text: string): void => void process.stderr.write(`${text.split('\n').map(printable).join('\n')}\n`);
 const claimOf = ({ namespace, name }: ClaimOptions) => ({ namespace, name });
 const onNode = (node: string | undefined): string => (node === undefined ? '' : ` on node ${node}`);
 
 function withVolumes<T>(options: ClusterOptions, use: (context: VolumeContext) => Promise<T>): Promise<T> {
   return withClient(chooseKubeconfig(options), (api) =>
-    use({ api, signal: options.signal, report, clock: systemClock }),
+    use({ api, signal: options.signal, report: writeReport, clock: systemClock }),
   );
 }
 
@@ -77,7 +77,7 @@ export async function runExport(options: ArchiveOptions): Promise<void> {
   if (archive === '-' && process.stdout.isTTY)
     throw new OperatingError('INVALID_OPTIONS', 'an archive is not for a terminal: give -o FILE, or redirect it');
   await withVolumes(options, (context) => exportClaim(context, claimOf(options), { archive, node }));
-  if (archive !== '-') report(`exported claim ${name} to ${archive}`);
+  if (archive !== '-') writeReport(`exported claim ${name} to ${archive}`);
 }
 
 export async function runImport(options: ArchiveOptions & { readonly replace?: boolean }): Promise<void> {
@@ -87,15 +87,15 @@ export async function runImport(options: ArchiveOptions & { readonly replace?: b
   const result = await withVolumes(options, (context) =>
     importClaim(context, claimOf(options), { archive, node, replace }),
   );
-  report(`imported the archive into claim ${name}${onNode(result.node)}`);
+  writeReport(`imported the archive into claim ${name}${onNode(result.node)}`);
 }
 
 export async function runMove(options: ClaimOptions & { readonly to: string }): Promise<void> {
   await withVolumes(options, (context) => moveClaim(context, claimOf(options), options.to));
-  report(`claim ${options.name} is on node ${options.to}`);
+  writeReport(`claim ${options.name} is on node ${options.to}`);
 }
 
 export async function runReset(options: ClaimOptions): Promise<void> {
   const result = await withVolumes(options, (context) => resetClaim(context, claimOf(options), { node: options.node }));
-  report(`claim ${options.name} starts empty${onNode(result.node)}`);
+  writeReport(`claim ${options.name} starts empty${onNode(result.node)}`);
 }

@@ -14,7 +14,7 @@ import { type ClusterChoice, chooseKubeconfig, chooseNode } from '../commands/ch
 import { withChoice } from './cluster-flags.ts';
 import type { ImageFlags } from '../commands/image.ts';
 import type { ProgramContext } from '../commands/context.ts';
-import { printableLines } from '../terminal/text-table.ts';
+import { writeReport } from '../terminal/screen.ts';
 
 type ClusterFlags = ClusterChoice & { readonly kubeconfig?: string };
 
@@ -86,8 +86,8 @@ function actionsOf(group: Command, { screen, env, signal }: ProgramContext): Act
     services,
     env,
     signal,
-    print: (line) => screen.write(`${line}\n`),
-    report: (line) => void process.stderr.write(`${printableLines(line)}\n`),
+    print: (line) => screen.writeRaw(`${line}\n`),
+    report: writeReport,
   });
   return {
     invocation,

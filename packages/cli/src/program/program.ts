@@ -191,7 +191,9 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
       connected(flags, async (connection) => {
         const { getObjects } = await import('../verbs/get.ts');
         const namespace = flags.allNamespaces ? undefined : flags.namespace;
-        await getObjects(connection, args, { namespace, selector: flags.selector, output: flags.output, tell: say });
+        // Tables are printable already, and JSON and YAML must keep their values.
+        const tell = (text: string): void => screen.writeRaw(`${text}\n`);
+        await getObjects(connection, args, { namespace, selector: flags.selector, output: flags.output, tell });
       }),
     );
 
@@ -251,7 +253,7 @@ function addObjectCommands(program: Command, context: ProgramContext): void {
     .action((of: string, flags: LogsFlags) =>
       connected(flags, async (connection) => {
         const { printLogs } = await import('../verbs/logs.ts');
-        await printLogs(connection, { ...flags, of, write: screen.write, signal });
+        await printLogs(connection, { ...flags, of, write: screen.writeRaw, signal });
       }),
     );
 }

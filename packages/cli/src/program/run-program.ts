@@ -3,6 +3,7 @@ import { OperatingError, codeOf, systemClock } from '@flotilla/base';
 import { CommanderError } from 'commander';
 import { failureText } from '../terminal/failure-text.ts';
 import type { Screen } from '../terminal/screen.ts';
+import { printableLines } from '../terminal/text-table.ts';
 import { isForKubectl, kubectlHint, kubectlOnlyVerbs, withKubectlSyntax } from './kubectl-hint.ts';
 import { createProgram } from './program.ts';
 import { tellParent } from '../up/detached.ts';
@@ -92,6 +93,10 @@ function ownScreen(isStoppingPods: () => boolean): Screen {
     if (codeOf(error) !== 'EPIPE') throw error;
     process.exit(0);
   });
+  const writeRaw = (text: string): void => {
+    process.stdout.write(text);
+    void tellParent({ type: 'output', text });
+  };
   return {
     isTerminal: process.stdout.isTTY,
     // A terminal without a known size reports 0.
@@ -101,9 +106,7 @@ function ownScreen(isStoppingPods: () => boolean): Screen {
     get columns() {
       return process.stdout.columns || 80;
     },
-    write(text) {
-      process.stdout.write(text);
-      void tellParent({ type: 'output', text });
-    },
+    write: (text) => writeRaw(printableLines(text)),
+    writeRaw,
   };
 }

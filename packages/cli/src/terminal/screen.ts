@@ -2,13 +2,22 @@
  * The place where the command prints. A live picture is drawn on the terminal's alternate screen, as `top` does it. That screen has no
  * scrollback, so no redraw, key or change of size leaves a trail.
  */
+import { printableLines } from './text-table.ts';
 
 export interface Screen {
   readonly isTerminal: boolean;
   /** The present size of the terminal. */
   readonly rows: number;
   readonly columns: number;
+  /** Prints a message. It may quote the cluster's objects, so control characters become spaces (CVE-2021-25743). */
   write(text: string): void;
+  /** Prints data such as logs and manifests, or our own escape sequences, unchanged. */
+  writeRaw(text: string): void;
+}
+
+/** Prints a message and a line feed to standard error. As in {@link Screen.write}, control characters become spaces. */
+export function writeReport(text: string): void {
+  process.stderr.write(`${printableLines(text)}\n`);
 }
 
 /** Lines that stay, and in front of them a picture that changes. Without a terminal there is no picture. */
@@ -32,25 +41,28 @@ type State =
   | { readonly type: 'lines' | 'closed' }
   | { readonly type: 'picture'; readonly text: string; readonly size: string };
 
-export function createLiveScreen(screen: Screen): LiveScreen {
+export function createLiveScreen(screen: Omit<Screen, 'write'>): LiveScreen {
   let state: State = { type: 'lines' };
   return {
     isTerminal: screen.isTerminal,
-    print(line) {
-      screen.write(state.type === 'picture' ? `${leaveAlternate}${line}\n${enterAlternate}${state.text}` : `${line}\n`);
+    print(given) {
+      const line = printableLines(given);
+      screen.writeRaw(
+        state.type === 'picture' ? `${leaveAlternate}${line}\n${enterAlternate}${state.text}` : `${line}\n`,
+      );
     },
     draw(render) {
       if (state.type === 'closed') return;
       const { rows, columns } = screen;
-      const text = clear + render({ rows, columns }).join('\n');
+      const text = clear + printableLines(render({ rows, columns }).join('\n'));
       const size = `${columns}x${rows}`;
       // Skip a needless redraw: it would clear the selection of a user who copies a command.
       if (state.type === 'picture' && state.text === text && state.size === size) return;
-      screen.write(state.type === 'picture' ? text : enterAlternate + text);
+      screen.writeRaw(state.type === 'picture' ? text : enterAlternate + text);
       state = { type: 'picture', text, size };
     },
     close() {
-      if (state.type === 'picture') screen.write(leaveAlternate);
+      if (state.type === 'picture') screen.writeRaw(leaveAlternate);
       state = { type: 'closed' };
     },
   };
