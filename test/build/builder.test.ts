@@ -26,6 +26,7 @@ t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
       'RUN --network=host true': /--network=host is not supported/,
       'RUN --mount=type=ssh true': /type=ssh is not supported/,
       'RUN --mount=type=cache,target=/c,from=x true': /option "from" of --mount=type=cache/,
+      'RUN --mount=type=cache,target=/c,source=part true': /option "source" of --mount=type=cache/,
       'RUN --mount=type=secret,id=a,required true': /secret a: not found/,
       'RUN <<EOF': /no line ends the here-document EOF/,
       'ADD https://example.com/a.git /': /Git repositories are not supported/,

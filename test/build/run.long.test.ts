@@ -1,6 +1,7 @@
 /** RUN in the sandbox. As root, the file runs again as an ordinary user, with and without subordinate ids. */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -57,6 +58,17 @@ EOF`,
     t.notMatch(files.get('/links')?.text, 'eth0');
     t.match(output, /^#2 \d+\.\d{3} to stderr$/m);
     for (const path of ['/context', '/proc', '/dev', '/etc/hosts', '/etc/resolv.conf']) t.notOk(files.has(path), path);
+  });
+
+  await t.test('a symlink in place of a mount point removes no file of the machine', async (t) => {
+    const outside = join(directory, 'beyond');
+    writeFiles(outside, { point: '' });
+    const { files } = await build({
+      Dockerfile: `FROM base
+RUN --mount=source=Dockerfile,target=/way/point mv /way /moved && ln -s "${outside}" /way`,
+    });
+    t.match(files.get('/way'), { kind: /^symlink/, text: outside });
+    t.same(readdirSync(outside), ['point']);
   });
 
   await t.test('no secret reaches a layer or the cache', async (t) => {

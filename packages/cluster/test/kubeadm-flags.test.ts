@@ -46,4 +46,6 @@ t.test("the kubelet's health port answers, and a taken one is reported", async (
   other.close();
   t.teardown(await serveHealthz('127.0.0.1', port));
   t.equal(await (await fetch(`http://127.0.0.1:${port}/healthz`)).text(), 'ok');
+  for (const path of ['/debug/pprof/', '/configz', '/pods', '/metrics'])
+    t.equal((await fetch(`http://127.0.0.1:${port}${path}`)).status, 404, `it does not serve ${path}`);
 });

@@ -7,6 +7,7 @@ import {
   deployments,
   endpointSlices,
   namespaces,
+  networkPolicies,
   pods,
   services,
 } from '@flotilla/api';
@@ -101,6 +102,33 @@ t.test('more than a hundred endpoints fill several slices, and one change writes
   const after = await slices(cluster);
   const changed = after.filter((slice, i) => slice.metadata.resourceVersion !== before[i]?.metadata.resourceVersion);
   t.equal(changed.length, 1);
+  await cluster.close();
+});
+
+t.test('the NetworkPolicies of a deleted namespace stay until its last pod is gone', async (t) => {
+  const cluster = await startCluster();
+  await cluster.startControllers();
+  const { client } = cluster;
+  await client
+    .resource(namespaces)
+    .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'doomed' }, spec: {} });
+  const at = { namespace: 'doomed', name: 'guarded' };
+  await client
+    .resource(networkPolicies)
+    .create({ apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy', metadata: at, spec: { podSelector: {} } });
+  const metadata = { ...at, finalizers: ['example.com/hold'] };
+  await client
+    .resource(pods)
+    .create({ apiVersion: 'v1', kind: 'Pod', metadata, spec: webDeployment().spec.template.spec });
+  await cluster.run(1000);
+  await client.resource(namespaces).delete({ name: 'doomed' });
+  await cluster.run(3000);
+  const pod = await client.resource(pods).get(at);
+  t.ok(pod.metadata.deletionTimestamp);
+  await t.resolves(client.resource(networkPolicies).get(at));
+  await client.resource(pods).update({ ...pod, metadata: { ...pod.metadata, finalizers: [] } });
+  await cluster.run(3000);
+  await t.rejects(client.resource(networkPolicies).get(at), { name: 'ApiError', reason: 'NotFound' });
   await cluster.close();
 });
 

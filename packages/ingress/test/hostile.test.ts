@@ -115,6 +115,25 @@ t.test('a body stays a body, and is never a second request to the pod', async (t
   t.equal(await askByHttp2(bench, { ':path': '/public' }, hidden), whole);
 });
 
+t.test('the body of a request that gets an error page is not read as a second request', async (t) => {
+  const socket = (await open(t)).dial('http');
+  const head = (path: string, ...more: string[]) =>
+    [`GET ${path} HTTP/1.1`, 'host: shop.example', ...more, '', ''].join('\r\n');
+  const smuggled = head('/public/smuggled');
+  socket.write(
+    head('/none', `content-length: ${smuggled.length}`) + smuggled + head('/public/next', 'connection: close'),
+  );
+  const answers = await text(socket);
+  t.match(answers, /^HTTP\/1.1 404 [^]*<GET \/public\/next >/u);
+  t.notMatch(answers, 'smuggled');
+});
+
+t.test("the public ports serve none of the controller's own endpoints", async (t) => {
+  const { send } = await open(t);
+  for (const path of ['/metrics', '/healthz', '/debug/pprof/'])
+    t.match(await send([`GET ${path} HTTP/1.1`]), /^HTTP\/1.1 404 /u, path);
+});
+
 /** A pod that answers with the bytes that the query of the request names, and ends its connection. */
 const verbatim: RequestListener = ({ url = '', socket }) =>
   void socket.end(decodeURIComponent(url.split('?')[1] ?? ''));

@@ -93,3 +93,13 @@ t.test('a host that no rule names goes to a default backend, first to that of an
   t.equal(asker(shop, ingress('rest', 'default rest', '2026-02-01T00:00:00Z'))('other.example/'), 'rest');
   t.end();
 });
+
+t.test("a rule's path is compared as text, and is never read as a pattern or as configuration", async (t) => {
+  const paths = ['/.*', '/(a+)+$', '/x/ {\nalias /run/secrets/;\n}\nlocation /token', '/y" { return 200; } #'];
+  const backend = { service: { name: 'hostile', port: { number: 80 } } };
+  const rules = [{ http: { paths: paths.map((path) => ({ path, pathType: 'ImplementationSpecific', backend })) } }];
+  const table = routeTable([{ ...ingress('hostile', '- / Prefix unused'), spec: { rules } }]);
+  const serviceFor = (path: string) => table.find({ host: 'any.host', path })?.backend.service?.name;
+  for (const path of paths) t.equal(serviceFor(path), 'hostile', path);
+  for (const path of ['/', '/anything', '/aaa', '/x/token', '/token', '/y']) t.equal(serviceFor(path), undefined, path);
+});

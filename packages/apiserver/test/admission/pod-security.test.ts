@@ -125,6 +125,19 @@ t.test('each level and version refuses what it is there for', async (t) => {
   }
 });
 
+t.test('an ephemeral container is held to the level of its namespace', async (t) => {
+  const metadata = { name: 'debugged', labels: { [label('enforce')]: 'baseline' } };
+  await client.create('/api/v1/namespaces', { metadata });
+  const pods = '/api/v1/namespaces/debugged/pods';
+  t.equal((await client.create(pods, pod('p'))).code, 201);
+  const add = (privileged: boolean) => {
+    const ephemeralContainers = [{ name: 'debug', image: 'none', securityContext: { privileged } }];
+    return client.patch(`${pods}/p/ephemeralcontainers`, { spec: { ephemeralContainers } });
+  };
+  t.match(await add(true), { code: 403, json: { message: /violates PodSecurity "baseline:latest": privileged/ } });
+  t.equal((await add(false)).code, 200);
+});
+
 t.test('what makes pods is warned about, and whoever makes a namespace stricter too', async (t) => {
   const namespace = '/api/v1/namespaces/warned';
   await client.create('/api/v1/namespaces', { metadata: { name: 'warned', labels: { [label('warn')]: 'baseline' } } });

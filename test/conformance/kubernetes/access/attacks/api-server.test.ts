@@ -112,7 +112,28 @@ t.test('CVE-2019-1002100: a JSON patch that doubles its object again and again i
   t.ok(code >= 400 && code < 500, String(code));
 });
 
-t.test('CVE-2020-8552: requests without a credential leave nothing behind in the metrics', async (t) => {
+t.test('CVE-2019-1002100: a JSON patch with more than 10,000 operations is refused', async (t) => {
+  await admin.create(services, service('patched', { externalName: 'x', type: 'ExternalName' }));
+  const patchWith = async (length: number): Promise<number> => {
+    const patch = Array.from({ length }, () => ({ op: 'test', path: '/metadata/name', value: 'patched' }));
+    return (await admin.patch(`${services}/patched`, patch, 'application/json-patch+json')).code;
+  };
+  t.same([await patchWith(10), await patchWith(10_001)], [200, 413]);
+});
+
+t.test('CVE-2019-11254, GHSA-74fp-r6jw-h4mp: JSON and YAML that are nested very deeply are refused', async (t) => {
+  const nested = `${'['.repeat(50_000)}${']'.repeat(50_000)}`;
+  const bodies = {
+    'application/json': `{"metadata": {"name": "deep"}, "unknown": ${nested}}`,
+    'application/yaml': `metadata: {name: deep}\nunknown: ${nested}`,
+  };
+  for (const [type, body] of Object.entries(bodies)) {
+    const { code } = await admin.send('/api/v1/namespaces/default/configmaps', { method: 'POST', type, body });
+    t.equal(code, 400, type);
+  }
+});
+
+t.test('CVE-2020-8552: the paths and user agents of requests leave nothing behind in the metrics', async (t) => {
   const nobody = cluster.client();
   // The server's own writes add series of admission at any time.
   const series = async (): Promise<number> =>
@@ -122,6 +143,7 @@ t.test('CVE-2020-8552: requests without a credential leave nothing behind in the
       const headers = { 'user-agent': `agent-${i}`, authorization: `Bearer wrong-${i}` };
       await nobody.send(`/path-${i}/to/nowhere`, { headers });
       await nobody.send(`/apis/group-${i}/v${i}/kind-${i}`, { headers });
+      await admin.send(pods, { headers: { 'user-agent': `agent-${i}` } });
     }
   };
   await ask(0);
