@@ -34,6 +34,9 @@ export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';
 export { type JsonObject, isRecord, listOf, textOf } from './is-record.ts';
 export { countInterimResponses, limitInterimResponses } from './limits/interim-responses.ts';
+export { createLineSplitter, readLogLines } from './limits/line-splitter.ts';
+export { ByteCollector, readBytes, readTail } from './limits/read-bytes.ts';
+export { limitStalls } from './limits/stall-limit.ts';
 export {
   type AddressHolder,
   type TargetCheck,

@@ -4,6 +4,7 @@ export interface BoundedMap<K, V> {
   readonly size: number;
   get(key: K): V | undefined;
   set(key: K, value: V): void;
+  delete(key: K): void;
 }
 
 /** @param dropped called with each value that is evicted */
@@ -30,6 +31,7 @@ export function createBoundedMap<K, V>(capacity: number, dropped?: (value: V) =>
       entries.delete(oldest[0]);
       dropped?.(oldest[1]);
     },
+    delete: (key) => void entries.delete(key),
   };
 }
 

@@ -46,9 +46,9 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
     if (sum === 0) counts.delete(client);
     else counts.set(client, sum);
   };
-  const admit = (socket: Socket, maxPerClient = Infinity): void => {
+  const admit = (socket: Socket, maxPerClient: number | undefined): void => {
     const [client, peer] = [clientOf(socket.remoteAddress), peerOf(socket)];
-    if ((counts.get(client) ?? 0) >= maxPerClient) {
+    if (maxPerClient !== undefined && (counts.get(client) ?? 0) >= maxPerClient) {
       warn('rejected a connection: the client has too many', { listener: name, client, limit: maxPerClient });
       return void socket.resetAndDestroy();
     }

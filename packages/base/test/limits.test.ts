@@ -1,0 +1,83 @@
+/** The shared helpers that bound what is read from another program. */
+import { Readable } from 'node:stream';
+import t from 'tap';
+import {
+  ByteCollector,
+  createLineSplitter,
+  createManualClock,
+  limitStalls,
+  readBytes,
+  readLogLines,
+  readTail,
+} from '@flotilla/base';
+import { retainedBytes } from './support/retained-bytes.ts';
+
+const streamOf = (...texts: readonly string[]): Readable => Readable.from(texts.map((text) => Buffer.from(text)));
+
+t.test('a stream is read whole up to the limit', async (t) => {
+  for (const texts of [[], ['abcdef'], ['a', '', 'b', 'c', 'def'], ['abcde', 'f']]) {
+    t.equal((await readBytes(streamOf(...texts), 6)).toString(), texts.join(''));
+  }
+});
+
+t.test('an endless stream fails at the limit, and is destroyed', async (t) => {
+  const endless: Readable = new Readable({ read: () => void endless.push('data') });
+  await t.rejects(readBytes(endless, 100_000), { code: 'INPUT_TOO_LARGE' });
+  t.equal(endless.destroyed, true);
+});
+
+t.test('small chunks do not keep alive the large buffers that they are part of', async (t) => {
+  const before = retainedBytes();
+  const collector = new ByteCollector();
+  for (let i = 0; i < 1000; i++) collector.add(Buffer.alloc(64 << 10).subarray(0, 1));
+  t.ok(retainedBytes() - before < 8 << 20);
+  t.equal(collector.take().length, 1000);
+});
+
+t.test('the tail of a stream is its last bytes', async (t) => {
+  t.equal(await readTail(streamOf('first ', 'and ', 'last'), 6), 'd last');
+});
+
+t.test('lines are joined across chunks, and one that does not end comes in pieces', async (t) => {
+  const cases: readonly (readonly [chunks: string[], lines: string[]])[] = [
+    [
+      ['a\nb', 'c\n\nd'],
+      ['a', 'bc', '', 'd'],
+    ],
+    [['1234', '\n'], ['1234']],
+    [
+      ['123', '456', '78\n'],
+      ['123456…', '78'],
+    ],
+  ];
+  for (const [chunks, expected] of cases) {
+    const splitter = createLineSplitter(4);
+    const lines = [...chunks.flatMap((chunk) => splitter.add(chunk)), ...splitter.end()];
+    t.strictSame(
+      lines.map(({ text, isEnded }) => (isEnded ? text : `${text}…`)),
+      expected,
+    );
+  }
+});
+
+t.test('a log without any newline is passed on while it is read', async (t) => {
+  const endless: Readable = new Readable({ read: () => void endless.push(Buffer.alloc(64 << 10, 'x')) });
+  const lines = readLogLines(endless);
+  t.match((await lines.next()).value, { isEnded: false });
+  await lines.return();
+});
+
+t.test('a sender may be slow, but may not stall', async (t) => {
+  const clock = createManualClock();
+  const waiting: ((result: IteratorResult<number>) => void)[] = [];
+  const items = limitStalls<number>({ next: () => new Promise((resolve) => waiting.push(resolve)) }, clock, 1000);
+  for (const value of [1, 2, 3]) {
+    const next = items.next();
+    await clock.advance(900);
+    waiting.shift()?.({ value });
+    t.equal((await next).value, value);
+  }
+  const stalled = t.rejects(items.next(), { code: 'INPUT_STALLED' });
+  await clock.advance(1000);
+  await stalled;
+});
