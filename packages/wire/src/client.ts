@@ -26,11 +26,16 @@ export const grpcEngines = ['grpc-js', 'builtin'] as const;
 
 export type GrpcEngine = (typeof grpcEngines)[number];
 
-/** The default engine is `builtin`. Only it can take a custom dialer: grpc-js opens its own sockets. */
+/** The default engine is `builtin`. Only it can take a custom dialer, as grpc-js opens its own sockets, or cut fields. */
 export type ChannelOptions = ChannelSettings &
   (
-    | { readonly engine?: GrpcEngine; readonly connect?: never }
-    | { readonly engine?: 'builtin'; readonly connect: () => Socket }
+    | { readonly engine?: GrpcEngine; readonly connect?: never; readonly maxFieldBytes?: never }
+    | {
+        readonly engine?: 'builtin';
+        readonly connect?: () => Socket;
+        /** Cuts each field of a unary response to this many bytes, at least 16 KiB, while it arrives. It must have no nested messages. */
+        readonly maxFieldBytes?: number;
+      }
   );
 
 interface ChannelSettings {
@@ -87,6 +92,7 @@ export function openChannel(options: ChannelOptions): Channel {
     authority,
     open: connectionFactory(options, { authority, maxReceiveBytes }),
     maxReceiveBytes,
+    maxFieldBytes: options.maxFieldBytes,
     maxReconnectBackoffMs: options.maxReconnectBackoffMs ?? 1000,
   });
   return { target, calls, close: () => calls.close() };

@@ -1,4 +1,5 @@
 /** How a client reads the answer to a call: its messages, and the one status with which it ends. */
+import type { Duplex } from 'node:stream';
 import { messageOf } from '@flotilla/base';
 import type { AnswerReceiver, ClientConnection, OpenRequest } from '../http2/client-connection.ts';
 import type { HeaderField } from '../http2/static-table.ts';
@@ -12,6 +13,7 @@ import { MessageReader, wholeMessage } from './message-reader.ts';
 export interface AnswerTaker {
   /** Largest message accepted. */
   readonly maxReceiveBytes: number;
+  readonly maxFieldBytes?: number | undefined;
   /** A message, and the bytes of the body that it came in. What this throws ends the call. */
   take(message: Buffer, bodyBytes: number): void;
   /**
@@ -30,7 +32,7 @@ export interface AnswerTaker {
 
 /** Begins a call; its messages are to follow on the stream. */
 export function openCall(connection: ClientConnection, head: Uint8Array, taker: AnswerTaker): OpenRequest {
-  const answer = new Answer(taker);
+  const answer = new Answer(taker, connection.socket);
   const stream = connection.open(head, answer);
   answer.stream = stream;
   return stream;
@@ -44,13 +46,15 @@ export function cancelledByCaller(): RpcError {
 class Answer implements AnswerReceiver {
   stream: OpenRequest | undefined;
   readonly #taker: AnswerTaker;
+  readonly #socket: Duplex;
   #httpStatus = '';
   /** From the head of the answer on. */
   #encoding: Encoding | undefined;
   /** Only for messages that do not come in one piece. */
   #reader: MessageReader | undefined;
 
-  constructor(taker: AnswerTaker) {
+  constructor(taker: AnswerTaker, socket: Duplex) {
+    this.#socket = socket;
     this.#taker = taker;
   }
 
@@ -107,6 +111,8 @@ class Answer implements AnswerReceiver {
     this.#reader ??= new MessageReader({
       encoding,
       maxBytes: taker.maxReceiveBytes,
+      maxFieldBytes: taker.maxFieldBytes,
+      socket: this.#socket,
       deliver: (message, bodyBytes) => taker.take(message, bodyBytes),
     });
     this.#reader.read(bytes, start, end);

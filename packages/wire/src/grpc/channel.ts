@@ -28,6 +28,7 @@ export interface CallChannelOptions {
   /** Starts a connection attempt. `user` is never called synchronously. */
   readonly open: (user: ConnectionUser) => CallConnection;
   readonly maxReceiveBytes: number;
+  readonly maxFieldBytes: number | undefined;
   readonly maxReconnectBackoffMs: number;
 }
 

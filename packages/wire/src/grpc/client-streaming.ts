@@ -9,7 +9,7 @@ import type { AnswerTaker } from './answer.ts';
 import type { CallConnection, CallStream, EncodedHead } from './call-connection.ts';
 import { CallEnd, type CallLimits } from './call-limits.ts';
 import type { CallChannel, WaitingCall } from './channel.ts';
-import { MessageQueue, maxWaitingBytes } from './message-queue.ts';
+import { MessageQueue, maxWaitingBytes, waitingCost } from './message-queue.ts';
 
 export interface StreamingRequest extends CallLimits {
   readonly head: EncodedHead;
@@ -71,7 +71,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
   }
 
   take(message: Buffer, bodyBytes: number): void {
-    this.responses.push(this.#request.decode(message), bodyBytes);
+    this.responses.push(this.#request.decode(message), waitingCost(message, bodyBytes));
   }
 
   taken(bytes: number): void {

@@ -27,6 +27,7 @@ interface Caller {
 
 class UnaryCall implements WaitingCall, AnswerTaker {
   readonly maxReceiveBytes: number;
+  readonly maxFieldBytes: number | undefined;
   readonly #channel: CallChannel;
   readonly #request: UnaryRequest;
   readonly #caller: Caller;
@@ -37,6 +38,7 @@ class UnaryCall implements WaitingCall, AnswerTaker {
 
   constructor(channel: CallChannel, request: UnaryRequest, caller: Caller) {
     this.maxReceiveBytes = channel.options.maxReceiveBytes;
+    this.maxFieldBytes = channel.options.maxFieldBytes;
     this.#channel = channel;
     this.#request = request;
     this.#caller = caller;

@@ -9,9 +9,19 @@ import type { RequestStream } from '../rpc/service.ts';
 /** Beyond this many waiting bytes, the sender is paused. */
 export const maxWaitingBytes = 256 * 1024;
 
+/** About the memory of the objects of a small decoded message. */
+const messageOverheadBytes = 128;
+
+/** The bytes that a message counts as while it waits, given those of the body that it came in. */
+export function waitingCost(message: Buffer, bodyBytes: number): number {
+  return Math.max(message.length, bodyBytes, messageOverheadBytes);
+}
+
+/** A linked list, because `shift` takes linear time on a large array. */
 interface Item {
   readonly message: unknown;
   readonly bytes: number;
+  next: Item | undefined;
 }
 
 interface Waiter {
@@ -25,7 +35,8 @@ export class MessageQueue implements RequestStream<unknown> {
   /** Bytes that wait. */
   waitingBytes = 0;
   readonly #consumed: (bytes: number) => void;
-  #items: Item[] = [];
+  #first: Item | undefined;
+  #last: Item | undefined;
   #waiter: Waiter | undefined;
   #take: ((message: unknown) => void) | undefined;
   /** Whether the reader has stopped reading. */
@@ -46,7 +57,10 @@ export class MessageQueue implements RequestStream<unknown> {
       waiter?.resolve({ value: message, done: false });
       return;
     }
-    this.#items.push({ message, bytes });
+    const item = { message, bytes, next: undefined };
+    if (this.#last) this.#last.next = item;
+    else this.#first = item;
+    this.#last = item;
     this.waitingBytes += bytes;
   }
 
@@ -110,8 +124,10 @@ export class MessageQueue implements RequestStream<unknown> {
   }
 
   #shift(): Item | undefined {
-    const item = this.#items.shift();
+    const item = this.#first;
     if (!item) return undefined;
+    this.#first = item.next;
+    if (!item.next) this.#last = undefined;
     this.waitingBytes -= item.bytes;
     this.#consumed(item.bytes);
     return item;

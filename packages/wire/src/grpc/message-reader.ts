@@ -3,16 +3,17 @@
  * what a prefix announces: the buffer grows by a constant factor, so that little is copied twice.
  */
 import { RpcError, StatusCode } from '../rpc/status.ts';
-import { type Encoding, decompress } from './compression.ts';
+import { type DecompressOptions, decompress } from './compression.ts';
+import { FieldTruncator } from './field-truncator.ts';
 
 const prefixBytes = 5;
 const firstBufferBytes = 16 * 1024;
 /** Larger steps leave less garbage for V8. The buffer never exceeds the announced length. */
 const growthFactor = 8;
 
-export interface MessageReaderOptions {
-  readonly encoding: Encoding;
-  readonly maxBytes: number;
+export interface MessageReaderOptions extends DecompressOptions {
+  /** If set, the longer fields of an uncompressed message are cut to this length. */
+  readonly maxFieldBytes?: number | undefined;
   /** Takes a message, and the bytes of the body that it came in. */
   readonly deliver: (message: Buffer, bodyBytes: number) => void;
 }
@@ -25,6 +26,8 @@ export class MessageReader {
   #length: number | undefined;
   #message: Buffer = Buffer.alloc(0);
   #filled = 0;
+  /** Takes the bytes in place of `#message`, if its fields are to be cut. */
+  #truncator: FieldTruncator | undefined;
 
   constructor(options: MessageReaderOptions) {
     this.#options = options;
@@ -54,19 +57,26 @@ export class MessageReader {
     if (this.#prefixFilled < prefixBytes) return end;
     this.#length = messageLength(this.#prefix, 0, this.#options.maxBytes);
     this.#filled = 0;
+    const { maxFieldBytes } = this.#options;
+    const isCut = maxFieldBytes !== undefined && this.#length > maxFieldBytes && !isCompressed(this.#prefix, 0);
+    this.#truncator = isCut ? new FieldTruncator(maxFieldBytes) : undefined;
     return start + copied;
   }
 
   #fill(bytes: Buffer, start: number, end: number, length: number): number {
     // Whole messages are not copied.
-    if (this.#filled === 0 && end - start >= length) {
+    if (this.#filled === 0 && end - start >= length && !this.#truncator) {
       this.#message = bytes.subarray(start, start + length);
       this.#filled = length;
       return start + length;
     }
     const wanted = Math.min(end - start, length - this.#filled);
-    this.#ensureCapacity(this.#filled + wanted, length);
-    bytes.copy(this.#message, this.#filled, start, start + wanted);
+    if (this.#truncator) {
+      this.#truncator.add(bytes.subarray(start, start + wanted));
+    } else {
+      this.#ensureCapacity(this.#filled + wanted, length);
+      bytes.copy(this.#message, this.#filled, start, start + wanted);
+    }
     this.#filled += wanted;
     return start + wanted;
   }
@@ -81,14 +91,13 @@ export class MessageReader {
   }
 
   #deliver(length: number): void {
-    const { encoding, maxBytes, deliver } = this.#options;
-    const raw = length === 0 ? Buffer.alloc(0) : this.#message.subarray(0, length);
-    const message = isCompressed(this.#prefix, 0) ? decompress(raw, encoding, maxBytes) : raw;
+    const raw = this.#truncator?.finish() ?? (length === 0 ? Buffer.alloc(0) : this.#message.subarray(0, length));
+    const message = isCompressed(this.#prefix, 0) ? decompress(raw, this.#options) : raw;
     this.#length = undefined;
     this.#prefixFilled = 0;
     this.#filled = 0;
     this.#message = Buffer.alloc(0);
-    deliver(message, prefixBytes + length);
+    this.#options.deliver(message, prefixBytes + length);
   }
 }
 

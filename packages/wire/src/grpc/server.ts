@@ -78,7 +78,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
     this.#methods.add(table, handlers);
   }
 
-  accept(socket: Duplex): void {
+  accept(socket: Duplex, limits?: Pick<ConnectionLimits, 'maxConcurrentStreams'>): void {
     if (this.#closing) {
       socket.destroy();
       return;
@@ -86,7 +86,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
     const connection: Connection = new ServerConnection({
       socket,
       application: this,
-      limits: this.#limits,
+      limits: limits ? { ...this.#limits, ...limits } : this.#limits,
       slabs: this.#slabs,
       flusher: this.#flusher,
       onClosed: () => this.#closed(connection),

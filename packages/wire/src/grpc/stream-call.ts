@@ -11,7 +11,7 @@ import type { Expiring } from './deadlines.ts';
 import { type CallHost, deadlineExceeded, decodeRequest } from './host.ts';
 import { MessageReader } from './message-reader.ts';
 import type { MountedMethod } from './methods.ts';
-import { MessageQueue, maxWaitingBytes } from './message-queue.ts';
+import { MessageQueue, maxWaitingBytes, waitingCost } from './message-queue.ts';
 import type { Route } from './route.ts';
 
 export type MountedStream = MountedMethod & { readonly kind: 'serverStream' | 'bidi' };
@@ -55,6 +55,7 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
     this.#reader = new MessageReader({
       encoding: route.encoding,
       maxBytes: host.maxReceiveBytes,
+      socket: stream.connection.socket,
       deliver: (message, bodyBytes) => this.#deliver(message, bodyBytes),
     });
     this.#requests = mounted.kind === 'bidi' ? new MessageQueue((bytes) => this.#consumed(bytes)) : undefined;
@@ -87,6 +88,7 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
     if (this.#reader.within) return this.#breakOff(incomplete());
     if (this.#requests) return this.#requests.end();
     if (!this.#request) return this.#breakOff(incomplete());
+    this.#stream.released(this.#stream.heldBytes);
     try {
       this.#context.requestBytes = this.#request;
       this.#run(decodeRequest(this.#mounted, this.#request));
@@ -162,15 +164,16 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
 
   #deliver(message: Buffer, bodyBytes: number): void {
     this.#host.onReceived?.(message.length);
+    const bytes = waitingCost(message, bodyBytes);
+    this.#stream.hold(bytes - bodyBytes);
     if (this.#requests) {
       this.#mounted.observer?.received();
-      this.#requests.push(decodeRequest(this.#mounted, message), bodyBytes);
+      this.#requests.push(decodeRequest(this.#mounted, message), bytes);
       return;
     }
     if (this.#request)
       throw new RpcError(StatusCode.INTERNAL, 'grpc: more than one request for a server-streaming call');
     this.#request = message;
-    this.#stream.released(bodyBytes);
   }
 
   #consumed(bytes: number): void {

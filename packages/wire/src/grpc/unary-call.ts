@@ -81,9 +81,11 @@ export class UnaryCall implements StreamReceiver, Expiring {
     this.#reader ??= new MessageReader({
       encoding: this.#route.encoding,
       maxBytes: maxReceiveBytes,
-      deliver: (message) => {
+      socket: this.#stream.connection.socket,
+      deliver: (message, bodyBytes) => {
         if (this.#message) throw new RpcError(StatusCode.INTERNAL, 'grpc: more than one request for a unary call');
         this.#message = message;
+        this.#stream.hold(Math.max(0, message.length - bodyBytes));
       },
     });
     try {

@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
+import { ByteCollector } from '@flotilla/base';
 import type { RequestHead } from '../http2/request-head.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { HttpRequest } from '../rpc/http-exchange.ts';
@@ -34,6 +35,9 @@ export class Http2Request extends Readable implements HttpRequest {
   readonly #fields: RequestHead['fields'];
   /** Bytes that are buffered here and still count against the client's window. */
   #untakenBytes = 0;
+  /** The body that has arrived while no reader waits. `Readable` would keep an object for each frame, however small. */
+  #unwanted: ByteCollector | undefined;
+  #isWanted = false;
 
   constructor(stream: Http2Stream, { method, url, headers, fields }: HttpHead) {
     super();
@@ -54,16 +58,29 @@ export class Http2Request extends Readable implements HttpRequest {
 
   receive(bytes: Buffer): void {
     this.#untakenBytes += bytes.length;
-    if (this.push(bytes)) this.#take();
+    if (this.#isWanted) this.#pass(bytes);
+    else (this.#unwanted ??= new ByteCollector()).add(bytes);
   }
 
   finish(): void {
     this.complete = true;
+    this.#passUnwanted();
     this.push(null);
   }
 
   override _read(): void {
+    this.#isWanted = true;
     this.#take();
+    this.#passUnwanted();
+  }
+
+  #passUnwanted(): void {
+    if (this.#unwanted && this.#unwanted.size > 0) this.#pass(this.#unwanted.take());
+  }
+
+  #pass(bytes: Buffer): void {
+    this.#isWanted = false;
+    if (this.push(bytes)) this.#take();
   }
 
   #take(): void {

@@ -75,6 +75,8 @@ export interface ClientConnectionOptions {
  */
 type State = 'open' | 'leaving' | 'closed';
 
+const maxUnreadAcks = 10_000;
+
 export class ClientConnection implements FrameTaker, StreamOwner {
   readonly socket: Duplex;
   heldBytes = 0;
@@ -87,8 +89,10 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   readonly #reader = new FrameReader(this);
   readonly #blocks: HeaderBlocks<undefined>;
   #nextStreamId = 1;
+  /** The acknowledgements that were written since the socket was last seen empty. */
+  #unreadAcks = 0;
   /** How many requests the server takes at a time. */
-  #maxStreams = Infinity;
+  #maxStreams: number;
   #state: State = 'open';
   /** The text of the server's GOAWAY. */
   #farewell = '';
@@ -96,6 +100,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   constructor({ socket, limits, user }: ClientConnectionOptions) {
     this.socket = socket;
     this.#user = user;
+    this.#maxStreams = limits.maxConcurrentStreams;
     this.#blocks = new HeaderBlocks(limits.maxHeaderListBytes);
     const sender = new Sender({
       socket,
@@ -295,6 +300,8 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     const { fields, tooLarge } = this.#blocks.read(bytes, start, end);
     if (tooLarge) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'header list too large');
     if (!fields.every(({ sound }) => sound)) throw protocolError('invalid header field');
+    // Informational responses may come in any number.
+    if (fields[0]?.name === ':status' && fields[0].value.startsWith('1')) this.#inbound.flood.count();
     if (!stream) return;
     if (endStream) this.#answered(stream);
     stream.receiver?.onHeaders(fields, { ends: endStream });
@@ -331,8 +338,8 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   #settings(header: FrameHeader, payload: Buffer): void {
     const settings = takeSettings(header, payload);
     if (!settings) return;
-    this.#inbound.flood.count();
     const { initialWindowBytes, maxConcurrentStreams } = settings;
+    this.#countAnswered(initialWindowBytes === undefined ? 0 : this.#streams.size);
     const sender = this.#sender;
     obeySettings(sender, settings);
     if (maxConcurrentStreams !== undefined) this.#maxStreams = maxConcurrentStreams;
@@ -348,14 +355,23 @@ export class ClientConnection implements FrameTaker, StreamOwner {
 
   #ping(header: FrameHeader, payload: Buffer): void {
     if (this.#inbound.ping(header, payload) === 'answer') return;
-    this.#inbound.flood.count();
+    this.#countAnswered(0);
     answerPing(this.#sender, payload);
+  }
+
+  /** Counts a frame that we must acknowledge. A client never stops reading, so it limits what a server leaves unread. */
+  #countAnswered(visitedStreams: number): void {
+    this.#inbound.flood.count(visitedStreams);
+    this.#unreadAcks = this.socket.writableLength === 0 ? 0 : this.#unreadAcks + 1;
+    if (this.#unreadAcks > maxUnreadAcks) {
+      throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'the server does not read our acknowledgements');
+    }
   }
 
   /** Handles GOAWAY. Requests continue, except those that the server says it has not processed. */
   #goAway(header: FrameHeader, payload: Buffer): void {
     const { lastStreamId, code, text } = takeGoAway(header, payload);
-    this.#inbound.flood.count();
+    this.#inbound.flood.count(this.#streams.size);
     this.#farewell = ` (GOAWAY ${code}${text === '' ? '' : `: ${text}`})`;
     this.#leave(new Error(`the server sent GOAWAY${this.#farewell}`));
     const ending: Ending = { kind: 'refused', reason: `it goes${this.#farewell}` };

@@ -2,13 +2,10 @@
  * Reads header blocks, and remembers the last few: a client that makes the same call again and again sends the same bytes,
  * which mean the same while the decoder's table stands still. A block that changed the table is not remembered.
  */
-import { HpackDecoder } from './hpack-decoder.ts';
-import type { HeaderField } from './static-table.ts';
+import { type HeaderList, HpackDecoder } from './hpack-decoder.ts';
 
 /** A decoded block. The request reader caches its parsed result in `reading`. */
-export interface HeaderBlock<Reading> {
-  readonly fields: readonly HeaderField[];
-  readonly tooLarge: boolean;
+export interface HeaderBlock<Reading> extends HeaderList {
   reading: Reading | undefined;
 }
 

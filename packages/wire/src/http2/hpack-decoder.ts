@@ -14,6 +14,8 @@ const maxTableBytes = 4096;
 
 export interface HeaderList {
   readonly fields: readonly HeaderField[];
+  /** The size of the list, as SETTINGS_MAX_HEADER_LIST_SIZE counts it. */
+  readonly listBytes: number;
   /** The list is longer than allowed; what went beyond was dropped. */
   readonly tooLarge: boolean;
 }
@@ -55,7 +57,7 @@ export class HpackDecoder {
       listBytes += sizeOf(field);
       if (listBytes <= this.#maxListBytes) fields.push(field);
     }
-    return { fields, tooLarge: listBytes > this.#maxListBytes };
+    return { fields, listBytes, tooLarge: listBytes > this.#maxListBytes };
   }
 
   #literal(first: number): HeaderField {

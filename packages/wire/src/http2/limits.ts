@@ -5,7 +5,7 @@ import { ConnectionError, ErrorCode } from './protocol.ts';
  * A token bucket against floods: it allows a burst, and a rate for each second. The clock is read only when the bucket
  * is used.
  */
-class RateLimit {
+export class RateLimit {
   readonly #burst: number;
   readonly #perSecond: number;
   #tokens: number;
@@ -17,13 +17,14 @@ class RateLimit {
     this.#tokens = burst;
   }
 
-  /** False when there is no token left. */
-  take(): boolean {
-    this.#tokens--;
-    if (this.#tokens >= this.#burst >> 1) return true;
-    const now = performance.now();
-    this.#tokens = Math.min(this.#burst, this.#tokens + ((now - this.#filledAt) / 1000) * this.#perSecond);
-    this.#filledAt = now;
+  /** False when the tokens did not suffice. They are taken even then. */
+  take(tokens = 1): boolean {
+    if (this.#tokens - tokens < this.#burst >> 1) {
+      const now = performance.now();
+      this.#tokens = Math.min(this.#burst, this.#tokens + ((now - this.#filledAt) / 1000) * this.#perSecond);
+      this.#filledAt = now;
+    }
+    this.#tokens -= tokens;
     return this.#tokens >= 0;
   }
 }
@@ -34,7 +35,7 @@ export interface ConnectionLimits {
   readonly maxHeaderListBytes: number;
   /** Most frames by which a header block may go on. */
   readonly maxContinuations: number;
-  /** Most bytes of requests that wait for their handlers; a stream that brings more is ended. */
+  /** Most bytes of requests that wait for their handlers, after decompression; a stream that brings more is ended. */
   readonly maxHeldBytes: number;
   /** Least time between pings of a client that gets no answers meanwhile. */
   readonly minPingIntervalMs: number;
@@ -62,13 +63,15 @@ export const defaultLimits: ConnectionLimits = {
 /** The number of excess pings that are tolerated, as in gRPC's own servers. */
 const maxPingStrikes = 2;
 const maxRememberedResets = 1024;
+/** Visiting this many streams counts as much as one useless frame. */
+const streamsPerNuisance = 256;
 
 /** Counts frames that cost work and achieve nothing, to detect floods. */
 export class FloodGuard {
   readonly #minPingIntervalMs: number;
   /** Frames that are answered or ignored without anything being done for the client. */
   readonly #nuisances = new RateLimit({ burst: 5000, perSecond: 500 });
-  /** Streams that a client gives up before they are answered: each may have started work. */
+  /** Streams that a client resets, or makes us reset, before they are answered: each may have started work. */
   readonly #resets = new RateLimit({ burst: 2000, perSecond: 200 });
   /** Streams that we ended with an error, whose client may not know yet. */
   readonly #endedByUs = new Set<number>();
@@ -79,9 +82,10 @@ export class FloodGuard {
     this.#minPingIntervalMs = minPingIntervalMs;
   }
 
-  /** @throws ConnectionError ENHANCE_YOUR_CALM. */
-  count(): void {
-    if (!this.#nuisances.take()) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many empty frames');
+  /** @param streams how many streams the frame makes us visit. @throws ConnectionError ENHANCE_YOUR_CALM. */
+  count(streams = 0): void {
+    if (this.#nuisances.take(1 + streams / streamsPerNuisance)) return;
+    throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many empty frames');
   }
 
   /** @throws ConnectionError ENHANCE_YOUR_CALM. */

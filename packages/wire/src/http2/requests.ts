@@ -39,6 +39,9 @@ interface Reading<Route> {
   readonly route: Route | undefined;
 }
 
+/** Headers up to this size, which is enough for a token, do not count as held bytes. */
+const freeHeaderListBytes = 4096;
+
 export class Requests<Route> implements StreamOwner {
   readonly socket: Duplex;
   heldBytes = 0;
@@ -129,7 +132,7 @@ export class Requests<Route> implements StreamOwner {
     const stream = this.#streams.get(streamId);
     if (stream) return this.#trailers(stream, block, endStream);
     if (streamId <= this.lastStreamId) {
-      if (this.#flood.wasReset(streamId)) return;
+      if (this.#flood.wasReset(streamId)) return this.#flood.count();
       throw new ConnectionError(ErrorCode.STREAM_CLOSED, 'HEADERS on a closed stream');
     }
     this.lastStreamId = streamId;
@@ -198,6 +201,8 @@ export class Requests<Route> implements StreamOwner {
 
   changeWindows(initialWindowBytes: number): void {
     const change = initialWindowBytes - this.#sender.initialWindowBytes;
+    if (change === 0) return;
+    this.#flood.count(this.#streams.size);
     this.#sender.initialWindowBytes = initialWindowBytes;
     for (const stream of this.#streams.values()) {
       if (stream.widen(change)) continue;
@@ -208,6 +213,11 @@ export class Requests<Route> implements StreamOwner {
   #open(stream: Http2Stream, block: HeaderBlock<Reading<Route>>, endStream: boolean): void {
     stream.remoteEnded = endStream;
     if (block.tooLarge) return this.#application.refuseHeaders(stream);
+    // With HPACK, a few bytes can stand for a large list of fields, which is kept as long as the stream.
+    stream.hold(Math.max(0, block.listBytes - freeHeaderListBytes));
+    if (this.heldBytes > this.#limits.maxHeldBytes && stream.heldBytes > 0) {
+      return this.#fail(stream, ErrorCode.ENHANCE_YOUR_CALM);
+    }
     block.reading ??= this.#readHead(block);
     const { head, route } = block.reading;
     const misfits = endStream && (head?.contentLength ?? 0) > 0;
@@ -260,6 +270,8 @@ export class Requests<Route> implements StreamOwner {
   /** The peer broke a rule of one stream. */
   #fail(stream: Http2Stream, code: ErrorCode): void {
     this.#flood.count();
+    // Provoking our reset must gain a client no more than its own reset would (CVE-2025-8671).
+    if (stream.receiver && !stream.headersSent) this.#flood.countReset();
     stream.reset(code);
     this.#end(stream);
   }

@@ -50,7 +50,7 @@ export class Sender {
   readonly #flusher: Flusher;
   readonly #onCongested: () => void;
   readonly #onDrained: () => void;
-  /** Streams with DATA that waits for a window. */
+  /** Streams with DATA that waits for the connection's window or for the socket. */
   readonly #blocked = new Set<Http2Stream>();
   #tableBytes = 4096;
   #emptyTableDue = false;
@@ -162,7 +162,7 @@ export class Sender {
     for (let sent = true; sent;) {
       sent = false;
       for (const stream of this.#blocked) {
-        if (this.windowBytes <= 0) return;
+        if (this.windowBytes <= 0 || this.congested) return;
         if (stream.sendQueuedFrame()) sent = true;
       }
     }

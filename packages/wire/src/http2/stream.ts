@@ -2,8 +2,8 @@
  * One HTTP/2 stream, on a server or a client. Incoming data goes to the stream's receiver. Outgoing data is sent at
  * once as far as the windows allow, and is queued here otherwise.
  *
- * Invariant: a stream with queued data is among the sender's blocked streams. The end of the stream is sent after all
- * DATA.
+ * Invariant: a stream with queued data and an open window is among the sender's blocked streams. The end of the stream is
+ * sent after all DATA.
  */
 import type { Duplex } from 'node:stream';
 import {
@@ -120,6 +120,13 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.#creditBytes -= bytes;
     this.heldBytes += bytes;
     return this.#creditBytes >= 0;
+  }
+
+  /** Counts memory that a request takes beyond the bytes that arrived. It is held until `released`. */
+  hold(bytes: number): void {
+    if (this.localEnded && this.remoteEnded) return;
+    this.heldBytes += bytes;
+    this.connection.heldBytes += bytes;
   }
 
   /** The receiver has taken bytes, and more may come. */
@@ -299,6 +306,8 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   /** Sends one frame of what waits; false when the window or the socket takes none. */
   sendQueuedFrame(): boolean {
     const sender = this.#sender;
+    // Otherwise each update of the connection's window would visit all streams that can't send (CVE-2019-9511).
+    if (this.windowBytes <= 0) sender.unblock(this);
     if (sender.congested) return false;
     const length = Math.min(this.#queuedBytes, this.windowBytes, sender.windowBytes, sender.maxFrameBytes);
     if (length <= 0) return false;
@@ -318,6 +327,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   widen(bytes: number): boolean {
     this.windowBytes += bytes;
     if (this.windowBytes > maxWindowBytes) return false;
+    if (this.#queue) this.#sender.block(this);
     while (this.#queue && this.sendQueuedFrame());
     return true;
   }

@@ -55,8 +55,11 @@ export interface RpcServerOptions {
 export interface RpcServer {
   /** Adds the implementation of a service. Methods without a handler return UNIMPLEMENTED. */
   add<T extends ServiceTable>(table: T, handlers: Handlers<T>): void;
-  /** Serves an HTTP/2 connection from its first byte, and takes ownership of the socket. */
-  accept(socket: Duplex): void;
+  /**
+   * Serves an HTTP/2 connection from its first byte, and takes ownership of the socket.
+   * @param limits replace the server's own for this connection. Ignored by grpc-js.
+   */
+  accept(socket: Duplex, limits?: { readonly maxConcurrentStreams: number }): void;
   /** Stops accepting calls, gives running ones `graceMs` to finish, and then closes all connections. */
   close(graceMs: number): Promise<void>;
 }

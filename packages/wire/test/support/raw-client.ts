@@ -64,6 +64,9 @@ export function settings(values: Readonly<Record<number, number>> = {}): Buffer 
 
 export type Fields = Readonly<Record<string, string>>;
 
+/** Floods send the same fields many thousand times. */
+const blocks = new WeakMap<Fields, Buffer>();
+
 /** Literals that are not indexed. */
 export function block(fields: Fields): Buffer {
   const text = (value: string): Buffer => {
@@ -89,7 +92,9 @@ export function message(bytes: Uint8Array): Buffer {
 }
 
 export function headers(streamId: number, fields: Fields = putFields, flags: number = Flag.END_HEADERS): Buffer {
-  return frame(FrameType.HEADERS, flags, streamId, block(fields));
+  const known = blocks.get(fields) ?? block(fields);
+  blocks.set(fields, known);
+  return frame(FrameType.HEADERS, flags, streamId, known);
 }
 
 export function data(streamId: number, bytes: Uint8Array, flags: number = Flag.END_STREAM): Buffer {
@@ -162,7 +167,8 @@ export function connectRaw(server: RpcServer, { stalled = false }: { readonly st
   return connection;
 }
 
-function readFrames(bytes: Buffer, frames: Frame[]): Buffer {
+/** Adds the complete frames to `frames`, and returns the bytes after them. */
+export function readFrames(bytes: Buffer, frames: Frame[]): Buffer {
   let rest = bytes;
   while (rest.length >= 9) {
     const length = rest.readUIntBE(0, 3);

@@ -1,0 +1,186 @@
+/** Frames and messages that are cheap to send, and that would be expensive to process or to keep. */
+import { gzipSync } from 'node:zlib';
+import t from 'tap';
+import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
+import {
+  type RpcServerOptions,
+  StatusCode,
+  connectService,
+  createRpcServer,
+  etcdserverpb,
+  healthService,
+  kvService,
+  openChannel,
+  pushed,
+  watchService,
+} from '@flotilla/wire';
+import { compressedHealthAnswer, floodsOfServers, hpackBomb, serveHostileAnswer } from './support/hostile-server.ts';
+import {
+  ErrorCode,
+  Flag,
+  FrameType,
+  type RawConnection,
+  answerOf,
+  block,
+  connectRaw,
+  data,
+  frame,
+  goAwayCode,
+  headers,
+  message,
+  preface,
+  putFields,
+  settings,
+  words,
+} from './support/raw-client.ts';
+import type { Teardown } from './support/rpc-fixture.ts';
+
+const watching = { ...putFields, ':path': '/etcdserverpb.Watch/Watch' };
+const streamIds = (count: number): number[] => Array.from({ length: count }, (_, i) => 2 * i + 1);
+const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const compressed = (bytes: Uint8Array): Buffer => message(gzipSync(bytes)).fill(1, 0, 1);
+const windowUpdate = (id: number, bytes: number): Buffer => frame(FrameType.WINDOW_UPDATE, 0, id, words(bytes));
+
+/** Put answers at once. Watch never reads its requests, and never answers. */
+function open(t: Teardown, options: RpcServerOptions = {}): RawConnection {
+  const server = createRpcServer('flotilla', options);
+  server.add(kvService, { Put: () => ({ header: { revision: 1 } }) });
+  server.add(watchService, { Watch: pushed(() => new Promise<void>(() => undefined)) });
+  const connection = connectRaw(server);
+  t.teardown(() => connection.close());
+  connection.send(preface, settings());
+  return connection;
+}
+
+/** Returns the CPU time in microseconds that the server needs to read the frames. */
+async function cpuTimeOf(connection: RawConnection, frames: readonly Buffer[]): Promise<number> {
+  const bytes = Buffer.concat(frames);
+  const before = process.cpuUsage();
+  connection.send(bytes);
+  await turn();
+  const { user, system } = process.cpuUsage(before);
+  return user + system;
+}
+
+t.test('a window update costs no more when many streams wait for their own windows (CVE-2019-9511)', async (t) => {
+  const connection = open(t);
+  const ids = streamIds(8000);
+  const calls = ids.flatMap((id) => [headers(id), data(id, message(Buffer.alloc(0)))]);
+  const opening = await cpuTimeOf(connection, [settings({ 4: 0 }), ...calls]);
+  const updating = await cpuTimeOf(
+    connection,
+    ids.map(() => windowUpdate(0, 1)),
+  );
+  t.ok(updating < opening, `${updating} µs for the updates, ${opening} µs for as many calls`);
+  connection.send(windowUpdate(1, 100));
+  await connection.until(({ of }) => answerOf(of(1)).ended);
+  t.equal(answerOf(connection.of(1)).fields['grpc-status'], '0', 'a stream continues when its window opens');
+});
+
+t.test('SETTINGS that change the windows of many streams count as many frames (CVE-2019-9515)', async (t) => {
+  const connection = open(t);
+  connection.send(...streamIds(8000).map((id) => headers(id, watching)));
+  const change = (count: number): Buffer[] => Array.from({ length: count }, (_, i) => settings({ 4: 1000 + i }));
+  await cpuTimeOf(connection, change(10));
+  t.equal(connection.ended, false);
+  await cpuTimeOf(connection, change(1000));
+  t.equal(goAwayCode(connection.frames), ErrorCode.ENHANCE_YOUR_CALM);
+});
+
+t.test('a reset that the client provokes counts like one that it sends (CVE-2025-8671)', async (t) => {
+  const provocations = {
+    'a window update of 0': (id: number) => windowUpdate(id, 0),
+    'a window overflow': (id: number) => windowUpdate(id, 2 ** 31 - 1),
+    'a PRIORITY of the wrong size': (id: number) => frame(FrameType.PRIORITY, 0, id, Buffer.alloc(4)),
+    'trailers that do not end the stream': (id: number) => headers(id, { a: 'b' }),
+  };
+  for (const [what, provoke] of Object.entries(provocations)) {
+    const connection = open(t);
+    connection.send(...streamIds(10_000).flatMap((id) => [headers(id, watching), provoke(id)]));
+    await connection.until(({ ended }) => ended);
+    const goAway = connection.frames.findLast(({ type }) => type === FrameType.GOAWAY);
+    t.equal(goAway?.payload.toString('latin1', 8), 'too many resets', what);
+  }
+});
+
+t.test(
+  'header lists that HPACK has expanded count against the memory of their connection (CVE-2016-6581)',
+  async (t) => {
+    const connection = open(t);
+    const withReferences = (id: number, tail: Buffer): Buffer =>
+      frame(FrameType.HEADERS, Flag.END_HEADERS, id, Buffer.concat([block(watching), tail]));
+    const entry = hpackBomb.subarray(0, hpackBomb.indexOf(0xbe));
+    // Each request refers 15 times to an entry of 4,000 bytes.
+    connection.send(...streamIds(1500).map((id) => withReferences(id, id === 1 ? entry : Buffer.alloc(15, 0xbe))));
+    await turn();
+    await turn();
+    t.equal(answerOf(connection.of(1001)).reset, undefined);
+    t.equal(answerOf(connection.of(2999)).reset, ErrorCode.ENHANCE_YOUR_CALM);
+  },
+);
+
+t.test('a server limits a request to 4 MiB after decompression, unless it has another limit', async (t) => {
+  const connection = open(t);
+  const put = (id: number, bytes: number): Buffer[] => [
+    headers(id, { ...putFields, 'grpc-encoding': 'gzip' }),
+    data(id, compressed(etcdserverpb.PutRequest.encode({ value: Buffer.alloc(bytes) }).finish())),
+  ];
+  connection.send(...put(1, 4_000_000), ...put(3, 5_000_000));
+  await connection.until(({ of }) => answerOf(of(3)).ended);
+  t.equal(answerOf(connection.of(1)).fields['grpc-status'], '0');
+  t.match(answerOf(connection.of(3)).fields['grpc-message'], 'after decompression larger than max 4194304');
+});
+
+t.test('many small messages that each decompress to almost the limit are refused', async (t) => {
+  let received = 0;
+  const connection = open(t, { onReceived: () => received++ });
+  const bomb = compressed(
+    etcdserverpb.WatchRequest.encode({ create_request: { key: Buffer.alloc(4_000_000) } }).finish(),
+  );
+  connection.send(headers(1, { ...watching, 'grpc-encoding': 'gzip' }), ...streamIds(200).map(() => data(1, bomb, 0)));
+  await connection.until(({ of }) => of(1).length > 0);
+  t.ok(received > 4 && received < 20, `${received} of 200 were decompressed`);
+});
+
+t.test('empty messages that nobody reads count against the memory of their connection', async (t) => {
+  const connection = open(t);
+  const empties = (id: number): Buffer[] => Array.from({ length: 60 }, () => data(id, Buffer.alloc(16_000), 0));
+  connection.send(...streamIds(4).flatMap((id) => [headers(id, watching), ...empties(id)]));
+  await connection.until(({ frames }) => frames.some(({ type }) => type === FrameType.RST_STREAM));
+  t.equal(answerOf(connection.of(1)).reset, undefined);
+  t.equal(answerOf(connection.of(5)).reset, ErrorCode.ENHANCE_YOUR_CALM);
+});
+
+t.test('a body in frames of one byte takes about as much memory as its bytes', async (t) => {
+  const bodies: AsyncIterable<Buffer>[] = [];
+  const connection = open(t, { onRequest: (request) => void bodies.push(request) });
+  const oneByte = data(1, Buffer.from('x'), 0);
+  const before = retainedBytes();
+  connection.send(
+    headers(1, { ...putFields, 'content-type': 'text/plain' }),
+    Buffer.alloc(oneByte.length * 300_000, oneByte),
+  );
+  await turn();
+  const grown = retainedBytes() - before;
+  t.ok(grown < 8 << 20, `${grown} bytes`);
+  connection.send(data(1, Buffer.from('y')));
+  let body = '';
+  for await (const chunk of bodies[0] ?? []) body += chunk.toString();
+  t.ok(body === `${'x'.repeat(300_000)}y`, 'the body is whole');
+});
+
+t.test('our client ends the floods of a server', async (t) => {
+  const check = async (port: number) => {
+    const channel = openChannel({ target: `127.0.0.1:${port}` });
+    return connectService(channel, healthService)
+      .Check({})
+      .finally(() => channel.close());
+  };
+  t.match(await check(await serveHostileAnswer(t, compressedHealthAnswer(100))), { status: 1 });
+  await t.rejects(check(await serveHostileAnswer(t, compressedHealthAnswer(5 << 20))), {
+    status: StatusCode.RESOURCE_EXHAUSTED,
+  });
+  for (const [title, answer] of Object.entries(floodsOfServers)) {
+    await t.rejects(check(await serveHostileAnswer(t, answer)), { status: StatusCode.INTERNAL }, title);
+  }
+});
