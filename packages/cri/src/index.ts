@@ -47,5 +47,5 @@ export {
   watchDirectory,
 } from './logs/log-files.ts';
 export type { FileOwners, NodeRuntime, RuntimeNotice } from './node-runtime.ts';
-export { type SpdySession, spdySession, SpdyStream } from './spdy/session.ts';
+export { type SpdySession, errorStreamMaxBytes, spdySession, SpdyStream } from './spdy/session.ts';
 export type { ConnectedProgram, StreamingService, TerminalSize } from './streaming.ts';

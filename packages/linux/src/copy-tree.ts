@@ -4,8 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { text } from 'node:stream/consumers';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 import { newUserNamespaceArgs, hasUserNamespaces } from './user-namespace.ts';
@@ -47,7 +46,7 @@ async function runAsRoot(argv: readonly string[], signal: AbortSignal): Promise<
     child.stdout.destroy();
   };
   signal.addEventListener('abort', stop);
-  const [errors] = await Promise.all([text(child.stderr), once(child, 'close')]).finally(() =>
+  const [errors] = await Promise.all([readTail(child.stderr), once(child, 'close')]).finally(() =>
     signal.removeEventListener('abort', stop),
   );
   signal.throwIfAborted();

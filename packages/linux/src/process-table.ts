@@ -254,8 +254,11 @@ function readStat(pid: number): ProcessStat | undefined {
 /** Files of /proc have no size, so `readFileSync` would allocate new buffers for each of the thousands that a full node reads. */
 const chunk = Buffer.allocUnsafeSlow(16 << 10);
 
+/** More than the kernel allows for the environment of a process, which is the largest of these files. */
+const procFileMaxBytes = 8 << 20;
+
 /** The file's text; undefined when the process is gone or belongs to somebody else. */
-function readProcFile(path: string, maxBytes = Infinity): string | undefined {
+function readProcFile(path: string, maxBytes = procFileMaxBytes): string | undefined {
   let file: number | undefined;
   try {
     file = openSync(path, 'r');

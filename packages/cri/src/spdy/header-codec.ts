@@ -14,6 +14,7 @@ export interface HeaderCodec {
 
 export function createHeaderCodec(): HeaderCodec {
   const deflate = createDeflate({ dictionary: headerDictionary });
+  // oxlint-disable-next-line flotilla/bounded-decompression -- `pass` destroys the stream at `controlMaxBytes`
   const inflate = createInflate({ dictionary: headerDictionary, finishFlush: constants.Z_SYNC_FLUSH });
   return {
     encode: (fields) => pass(deflate, encodeHeaders(fields)),

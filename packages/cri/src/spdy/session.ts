@@ -82,6 +82,9 @@ export interface SpdySession {
   close(): void;
 }
 
+/** Maximum size of the status on an `error` stream. Its message may quote the whole command. */
+export const errorStreamMaxBytes = 4 << 20;
+
 /** Maximum number of streams that are not yet accepted. */
 const waitingMax = 1024;
 

@@ -13,6 +13,7 @@ import {
   type SpdySession,
   type StreamingService,
 } from '@flotilla/cri';
+import { answerPings } from '@flotilla/wire';
 import { podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
 import { startedContainers, type PodTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
@@ -122,13 +123,14 @@ function acceptWebSocket(
   const server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
+    autoPong: false,
     maxPayload: messageMaxBytes,
     handleProtocols: (offered) => protocols.find((protocol) => offered.has(protocol)) ?? false,
   });
   server.on('headers', (headers) => headers.push(...moreHeaders));
   return new Promise((resolve) => {
     server.handleUpgrade(request, socket, head, (accepted) =>
-      resolve(accepted.on('error', () => accepted.terminate())),
+      resolve(answerPings(accepted).on('error', () => accepted.terminate())),
     );
   });
 }

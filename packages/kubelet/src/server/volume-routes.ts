@@ -7,7 +7,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type VolumeAnswers, type VolumeFrame, encodeVolumeFrame, maxPieceBytes } from '@flotilla/api-client';
-import { type Clock, type Timer, messageOf } from '@flotilla/base';
+import { type Clock, type Timer, messageOf, readBytes } from '@flotilla/base';
 import { HttpProblem } from './http-problem.ts';
 import type { VolumeService } from '../volume/local-volumes.ts';
 import type { VolumeFiles } from '../volume/volume-files.ts';
@@ -98,13 +98,6 @@ export async function serveVolumes(
   }
 }
 
-async function readPiece(request: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > maxPieceBytes) throw new HttpProblem(413, `a piece has at most ${maxPieceBytes} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+function readPiece(request: IncomingMessage): Promise<Buffer> {
+  return readBytes(request, maxPieceBytes, () => new HttpProblem(413, `a piece has at most ${maxPieceBytes} bytes`));
 }

@@ -1,5 +1,5 @@
 /**
- * The client of containerd's services. It uses one connection, reconnects after containerd restarts, and converts
+ * The client of containerd's services. It uses one connection, and another for probes and hooks. It reconnects after containerd restarts, and converts
  * errors to ours.
  */
 import { OperatingError, messageOf } from '@flotilla/base';
@@ -17,16 +17,25 @@ export interface CriClient {
 const keepaliveMs = 600_000;
 /** The limit of Kubernetes' kubelet, and the largest message that containerd sends by default. */
 const maxReceiveBytes = 16 << 20;
+/** For each stream of a probe or hook, as in the other runtimes. All probes of a pod can print 16 MiB at the same time. */
+const execOutputMaxBytes = 64 << 10;
 
 /** @param endpoint e.g. `unix:///run/containerd/containerd.sock` */
 export function openCriClient(endpoint: string): CriClient {
   const target = endpoint.replace(/^unix:\/\//, 'unix:');
   const channel: Channel = openChannel({ target, keepaliveMs, maxReceiveBytes });
+  const execChannel = openChannel({ target, keepaliveMs, maxReceiveBytes, maxFieldBytes: execOutputMaxBytes });
   return {
-    runtime: connectService(channel, runtimeService),
+    runtime: {
+      ...connectService(channel, runtimeService),
+      ExecSync: connectService(execChannel, runtimeService).ExecSync,
+    },
     images: connectService(channel, imageService),
     events: connectService(channel, containerdEventsService),
-    close: () => channel.close(),
+    close() {
+      channel.close();
+      execChannel.close();
+    },
   };
 }
 

@@ -2,15 +2,15 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import { finished } from 'node:stream/promises';
-import { OperatingError, isRecord } from '@flotilla/base';
+import { OperatingError, isRecord, readBytes } from '@flotilla/base';
 import {
   type ConnectedProgram,
   type RuntimeService,
   spdySession,
   type SpdySession,
   type StreamingService,
+  errorStreamMaxBytes,
 } from '@flotilla/cri';
 import { failed, type CriClient } from './cri-client.ts';
 import { terminalAnnotation } from './to-wire.ts';
@@ -37,7 +37,7 @@ export function criStreaming({ runtime }: CriClient, containers: RuntimeService)
       const error = await session.open(new Map(Object.entries({ ...named, streamtype: 'error' })));
       error.end();
       const data = await session.open(new Map(Object.entries({ ...named, streamtype: 'data' })));
-      const errorOutput = text(error);
+      const errorOutput = readError(error);
       errorOutput.then(
         (why) => void (why !== '' && data.destroy(new OperatingError('DIAL_FAILED', why))),
         () => data.destroy(),
@@ -76,7 +76,7 @@ async function connectProgram(
   const stdout = await open('stdout');
   const stderr = tty ? undefined : await open('stderr');
   const size = tty ? await open('resize') : undefined;
-  const ended = text(error).then(exitCodeOf);
+  const ended = readError(error).then(exitCodeOf);
   // The exit code may come before the last output was read.
   const outputs = [stdout, ...(stderr ? [stderr] : [])].map((output) => finished(output, { writable: false }));
   void Promise.allSettled([ended, ...outputs]).then(() => session.close());
@@ -88,6 +88,10 @@ async function connectProgram(
     ended,
     leave: () => session.close(),
   };
+}
+
+async function readError(stream: AsyncIterable<Buffer>): Promise<string> {
+  return (await readBytes(stream, errorStreamMaxBytes)).toString();
 }
 
 /** @throws OperatingError `EXEC_FAILED` */

@@ -3,9 +3,8 @@
  * is fetched and verified in a store of ours, handed to `ctr images import`, and removed from that store.
  */
 import { once } from 'node:events';
-import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { type Clock, OperatingError, messageOf, sleep, unlessAborted } from '@flotilla/base';
+import { type Clock, OperatingError, messageOf, sleep, unlessAborted, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { ImageService, SharedSource } from '@flotilla/cri';
 import { formatImageName, openImageLibrary, parseImageName, writeArchive } from '@flotilla/oci';
@@ -88,7 +87,7 @@ async function runImport(archive: AsyncIterable<Buffer>, endpoint: string): Prom
   });
   const [ending, errors] = await Promise.allSettled([
     once(child, 'close'),
-    text(child.stderr),
+    readTail(child.stderr),
     pipeline(archive, child.stdin),
   ]);
   if (child.exitCode === 0) return;

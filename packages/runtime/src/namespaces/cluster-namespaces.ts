@@ -15,8 +15,7 @@ import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { type Server, Socket } from 'node:net';
 import type { Writable } from 'node:stream';
-import { text } from 'node:stream/consumers';
-import { type DialTarget, type NetworkAccess, OperatingError, messageOf, ownNetwork } from '@flotilla/base';
+import { type DialTarget, type NetworkAccess, OperatingError, messageOf, ownNetwork, readTail } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
   type Cgroup,
@@ -120,7 +119,7 @@ export async function openClusterNamespaces(options: NamespacesOptions = {}): Pr
     child.once('exit', () => resolve());
     child.once('error', () => resolve());
   });
-  const errorOutput = text(child.stderr);
+  const errorOutput = readTail(child.stderr);
   const begins = await Promise.race([once(child.stdout, 'data'), once(child.stdout, 'end')]).catch(messageOf);
   if (child.pid === undefined || begins.length === 0) {
     await exited;

@@ -22,12 +22,18 @@ export async function spdyChannels(
   if (wanted.tty) names.push('resize');
   const streams = new Map<string, SpdyStream>();
   const gone = new AbortController();
-  const opened = (async () => {
-    for await (const stream of session.streams) {
-      streams.set(stream.headers.get('streamtype') ?? '', stream);
-      if (names.every((name) => streams.has(name))) return;
-    }
-  })();
+  const opened = new Promise<void>((resolve) => {
+    const acceptAll = async (): Promise<void> => {
+      for await (const stream of session.streams) {
+        const name = stream.headers.get('streamtype') ?? '';
+        // Nobody would read any other stream, and each would keep a buffer.
+        if (names.includes(name) && !streams.has(name)) streams.set(name, stream);
+        else stream.destroy();
+        if (streams.size === names.length) resolve();
+      }
+    };
+    void acceptAll().then(resolve);
+  });
   const over = new AbortController();
   await Promise.race([opened, sleep(clock, streamCreationTimeoutMs, over.signal)]);
   over.abort();
