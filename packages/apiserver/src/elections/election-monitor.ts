@@ -23,6 +23,7 @@ import {
   recordHolders,
 } from './holders.ts';
 import { disconnectedKey, disconnectedPrefix, electionsPrefix, parseCandidateKey } from './keys.ts';
+import { pruneLastWinners } from './limits.ts';
 
 export interface ElectionMonitorOptions {
   readonly client: EtcdClient;
@@ -83,7 +84,7 @@ export class ElectionMonitor {
     };
   }
 
-  /** Records changes as they happen, until the signal is aborted. */
+  /** Records changes as they happen and prunes the records of past elections, until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { storeWatch, clock, logger } = this.#options;
     const wake = (): void => this.#changed.abort();
@@ -103,6 +104,7 @@ export class ElectionMonitor {
       const { signal: changed } = (this.#changed = new AbortController());
       try {
         await this.#refresh(signal);
+        await pruneLastWinners(this.#options.client, signal);
         if (!changed.aborted) await new Promise((resolve) => changed.addEventListener('abort', resolve));
       } catch (error) {
         logger.debug('failed to read the elections', { error: messageOf(error) });

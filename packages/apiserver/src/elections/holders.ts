@@ -22,6 +22,8 @@ export interface LeaseTimes {
 
 /** A fenced leader repeats `spec.renewTime` in this annotation of its Lease object. */
 const fencedRenewal = 'flotilla.dev/fenced-renew-time';
+/** A user can end elections much faster than they leave the list. */
+const maxGoneListed = 1024;
 const maxChanges = 5;
 /** A user's election is listed for this long after it became vacant. */
 const vacantListedMs = 600_000;
@@ -73,7 +75,8 @@ export type ElectionHistory = ReadonlyMap<string, ElectionStatus>;
 /** Returns the history after one more look at all elections. An election that is not among `holders` has become vacant. */
 export function recordHolders(history: ElectionHistory, holders: readonly Holder[], nowMs: number): ElectionHistory {
   const present = new Set(holders.map(({ name }) => name));
-  const gone = [...history.values()].filter(({ name }) => !present.has(name));
+  // Those that were present at the last look come first.
+  const gone = [...history.values()].filter(({ name }) => !present.has(name)).slice(0, maxGoneListed);
   const statuses = [...holders, ...gone.map(({ name, method }) => vacancy(name, method))].map(
     ({ since, ...holder }): ElectionStatus => ({
       ...holder,

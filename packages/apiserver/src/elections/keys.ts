@@ -1,10 +1,11 @@
 /**
- * The keys of elections in the store. The first three kinds of key are attached to the lease, so they vanish together with
- * it. The last one stays, so that the next winner learns who led before it.
+ * The keys of elections in the store. The first four kinds of key are attached to the lease, so they vanish together with
+ * it. The last one stays, so that the next winner learns who led before it. `limits.ts` bounds them all.
  *
  * | key                                              | value    | says                                |
  * | ------------------------------------------------ | -------- | ----------------------------------- |
  * | `/flotilla/leases/<lease>`                       | identity | who granted the lease               |
+ * | `/flotilla/grants/<identity>/<lease>`            | empty    | which leases an identity has        |
  * | `/flotilla/elections/<name>/<lease>`             | proposal | a candidate; the oldest one leads   |
  * | `/flotilla/campaigns/<identity>/<name>/<lease>`  | empty    | which elections an identity is in   |
  * | `/flotilla/leaders/<name>`                       | revision | the last winner's create revision   |
@@ -12,6 +13,7 @@
 import { RpcError, StatusCode } from '@flotilla/wire';
 
 export const electionsPrefix = '/flotilla/elections/';
+export const lastWinnersPrefix = '/flotilla/leaders/';
 export const disconnectedPrefix = '/flotilla/disconnected/';
 
 const namePattern = /^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$/;
@@ -40,7 +42,7 @@ export function candidateKey(name: string, lease: bigint): string {
 }
 
 export function lastWinnerKey(name: string): string {
-  return `/flotilla/leaders/${name}`;
+  return lastWinnersPrefix + name;
 }
 
 /** Exists, attached to the lease, while the lease's keep-alive stream is broken (see election-monitor.ts). */
@@ -50,6 +52,10 @@ export function disconnectedKey(lease: bigint): string {
 
 export function leaseOwnerKey(lease: string): string {
   return `/flotilla/leases/${lease}`;
+}
+
+export function grantsPrefix(identity: string): string {
+  return `/flotilla/grants/${encodeURIComponent(identity)}/`;
 }
 
 /** Identities are free text: the separator must not appear in them. */

@@ -20,8 +20,16 @@ import { electionIdentity } from '../request/user.ts';
 import type { FilteredCalls, NonResourceRequest } from './filtered-calls.ts';
 import type { StoreWatch } from '../cache/store-watch.ts';
 import type { StandingWatches } from '../registry/standing-watches.ts';
-import { campaignKey, candidateKey, electionName, electionPrefix, lastWinnerKey } from '../elections/keys.ts';
+import {
+  campaignKey,
+  candidateKey,
+  electionName,
+  electionPrefix,
+  lastWinnerKey,
+  campaignsPrefix,
+} from '../elections/keys.ts';
 import { checkOwner, headerOf, limitsOf, storeCall } from './lease-service.ts';
+import { checkValue, maxPerUser, sharedPrefix, tooMany } from '../elections/limits.ts';
 
 interface Candidate {
   readonly identity: string;
@@ -49,6 +57,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
     Campaign: (request, context) =>
       calls.unary(context, { ...campaigning(request.name), isLongRunning: true }, async (requester) => {
         const candidate = candidateOf(electionIdentity(requester), request.name, toId(request.lease));
+        checkValue(request.value);
         await checkOwner(client, candidate.lease, candidate.identity, context);
         const createRevision = await enter(client, candidate, request.value, context);
         const elected = await awaitElection(options, candidate, createRevision, context);
@@ -67,6 +76,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
     Proclaim: (request, context) =>
       calls.unary(context, campaigning(request.leader?.name), async (requester) => {
         const { candidate, createRevision } = leaderKeyOf(request.leader, electionIdentity(requester));
+        checkValue(request.value);
         await checkOwner(client, candidate.lease, candidate.identity, context);
         const { header, succeeded } = await storeCall(() =>
           client.kv.txn(
@@ -131,7 +141,11 @@ function leaderKeyOf(
   return { candidate, createRevision: clampInteger(leader.rev) };
 }
 
-/** Puts the candidate's key, or finds it there from an earlier call. @returns its create revision. */
+/**
+ * Puts the candidate's key, or finds it there from an earlier call.
+ * @returns its create revision.
+ * @throws RpcError RESOURCE_EXHAUSTED if the identity has too many candidacies.
+ */
 async function enter(
   client: EtcdClient,
   candidate: Candidate,
@@ -139,19 +153,22 @@ async function enter(
   context: CallContext,
 ): Promise<number> {
   const { key, lease, identity, name } = candidate;
+  // A caller that leaves does not interrupt this, or a candidacy beyond the limit could stay.
   const { header, succeeded, responses } = await storeCall(() =>
-    client.kv.txn(
-      {
-        compare: [{ key, target: 'createRevision', result: 'equal', operand: 0 }],
-        success: [
-          { type: 'put', key, value, lease },
-          { type: 'put', key: campaignKey(identity, name, lease), lease },
-        ],
-        failure: [{ type: 'range', key }],
-      },
-      limitsOf(context),
-    ),
+    client.kv.txn({
+      compare: [{ key, target: 'createRevision', result: 'equal', operand: 0 }],
+      success: [
+        { type: 'range', ...prefixRange(sharedPrefix(identity, campaignsPrefix)), countOnly: true },
+        { type: 'put', key, value, lease },
+        { type: 'put', key: campaignKey(identity, name, lease), lease },
+      ],
+      failure: [{ type: 'range', key }],
+    }),
   );
+  if (succeeded && responses[0]?.type === 'range' && responses[0].count >= maxPerUser) {
+    await storeCall(() => withdraw(client, candidate, header.revision));
+    throw tooMany('candidacies', identity);
+  }
   if (succeeded) return header.revision;
   const existing = responses[0]?.type === 'range' ? responses[0].kvs[0] : undefined;
   if (!existing) throw new RpcError(StatusCode.UNAVAILABLE, 'flotilla: the candidacy ended meanwhile; campaign again');

@@ -2,7 +2,7 @@
  * `flotilla.v1.Lease`: etcd's lease API, implemented on the store's leases. A lease belongs to the identity that
  * granted it. The owner is recorded in the store, so that any API server can check it.
  */
-import { type EtcdClient, type ResponseHeader } from '@flotilla/etcd-client';
+import { type EtcdClient, type ResponseHeader, prefixRange } from '@flotilla/etcd-client';
 import {
   type CallContext,
   type Handlers,
@@ -20,7 +20,8 @@ import { electionsPath } from '../request/attributes.ts';
 import { electionIdentity } from '../request/user.ts';
 import type { FilteredCalls } from './filtered-calls.ts';
 import type { ElectionMonitor } from '../elections/election-monitor.ts';
-import { leaseHex, leaseOwnerKey } from '../elections/keys.ts';
+import { leaseHex, leaseOwnerKey, grantsPrefix } from '../elections/keys.ts';
+import { maxPerUser, maxTtlSeconds, sharedPrefix, tooMany } from '../elections/limits.ts';
 
 export function leaseHandlers(
   client: EtcdClient,
@@ -30,18 +31,9 @@ export function leaseHandlers(
   const permission = { verb: 'lease', path: electionsPath };
   return {
     LeaseGrant: (request, context) =>
-      calls.unary(context, permission, async (requester) => {
-        const granted = await storeCall(() =>
-          client.lease.grant({ ttlSeconds: clampInteger(request.TTL), id: toId(request.ID) }, limitsOf(context)),
-        );
-        const owner = {
-          key: leaseOwnerKey(leaseHex(granted.id)),
-          value: electionIdentity(requester),
-          lease: granted.id,
-        };
-        await storeCall(() => client.kv.put(owner, limitsOf(context)));
-        return { header: headerOf(granted.header), ID: fromId(granted.id), TTL: granted.ttlSeconds };
-      }),
+      calls.unary(context, permission, (requester) =>
+        storeCall(() => grant(client, request, electionIdentity(requester))),
+      ),
 
     LeaseRevoke: (request, context) =>
       calls.unary(context, permission, async (requester) => {
@@ -60,6 +52,12 @@ export function leaseHandlers(
             const id = toId(request.ID);
             if (!own.has(id) && (await ownsLease(client, id, electionIdentity(requester), context)))
               own.set(id, monitor.noteStream(id));
+            // Nobody has more live leases, so one of these has ended. If the oldest lives, its next renewal adds it again.
+            for (const [oldest, noteEnd] of own) {
+              if (own.size <= maxPerUser) break;
+              own.delete(oldest);
+              noteEnd({ isBroken: false });
+            }
             yield own.has(id) ? await renew(client, id, context) : { ID: request.ID, TTL: 0 };
           }
         } finally {
@@ -81,6 +79,34 @@ export function leaseHandlers(
         };
       }),
   };
+}
+
+/**
+ * Grants a lease and records its owner. A caller that leaves does not interrupt this, or it could leave uncounted leases behind.
+ * @throws RpcError RESOURCE_EXHAUSTED if the identity has too many leases.
+ */
+async function grant(
+  client: EtcdClient,
+  request: etcdserverpb.ILeaseGrantRequest,
+  identity: string,
+): Promise<etcdserverpb.ILeaseGrantResponse> {
+  const counted = { ...prefixRange(sharedPrefix(identity, grantsPrefix)), countOnly: true };
+  if ((await client.kv.range(counted)).count >= maxPerUser) throw tooMany('leases', identity);
+  const wanted = { ttlSeconds: Math.min(clampInteger(request.TTL), maxTtlSeconds), id: toId(request.ID) };
+  const { header, id: lease, ttlSeconds } = await client.lease.grant(wanted);
+  // Concurrent calls have all passed the first count, so the transaction counts again.
+  const { responses } = await client.kv.txn({
+    success: [
+      { type: 'range', ...counted },
+      { type: 'put', key: leaseOwnerKey(leaseHex(lease)), value: identity, lease },
+      { type: 'put', key: grantsPrefix(identity) + leaseHex(lease), lease },
+    ],
+  });
+  if (responses[0]?.type === 'range' && responses[0].count >= maxPerUser) {
+    await client.lease.revoke(lease);
+    throw tooMany('leases', identity);
+  }
+  return { header: headerOf(header), ID: fromId(lease), TTL: ttlSeconds };
 }
 
 async function renew(

@@ -69,6 +69,15 @@ export function accountOfUserName(userName: string): AccountName | undefined {
   return match?.[1] === undefined || match[2] === undefined ? undefined : { namespace: match[1], name: match[2] };
 }
 
+/**
+ * Returns the name under which a user counts against per-user limits. A tenant can create any number of ServiceAccounts, so
+ * those of a namespace count together, under the prefix of their names. The controllers' accounts in kube-system count singly.
+ */
+export function limitedName(userName: string): string {
+  const namespace = accountOfUserName(userName)?.namespace;
+  return namespace === undefined || namespace === 'kube-system' ? userName : accountUserName({ namespace, name: '' });
+}
+
 export function accountGroups(namespace: string): readonly string[] {
   return [allAccounts, `${allAccounts}:${namespace}`];
 }

@@ -1,0 +1,102 @@
+/** Leases and candidacies are no API objects, so they have limits of their own. */
+import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { StatusCode, clampInteger, isRpcError } from '@flotilla/wire';
+import t, { type Test } from 'tap';
+import { startCluster } from '../support/cluster.ts';
+import { type GrpcClient, grpcClient } from '../support/grpc.ts';
+
+const cluster = await startCluster();
+const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
+t.teardown(() => {
+  store.close();
+  return cluster.stop();
+});
+
+async function connectAs(t: Test, user: string, groups = ['system:masters']): Promise<GrpcClient> {
+  const client = grpcClient(cluster, await cluster.authority.client(user, groups));
+  t.teardown(() => client.close());
+  return client;
+}
+
+const countKeys = async (prefix: string): Promise<number> =>
+  (await store.kv.range({ ...prefixRange(prefix), countOnly: true })).count;
+
+/** Makes the calls at the same time, and returns how many succeeded. The others must be refused for a limit. */
+async function countGranted(count: number, call: (index: number) => Promise<unknown>): Promise<number> {
+  const refused = (error: unknown): boolean => {
+    if (isRpcError(error, StatusCode.RESOURCE_EXHAUSTED)) return false;
+    throw error;
+  };
+  const results = await Promise.all(Array.from({ length: count }, (_, i) => call(i).then(() => true, refused)));
+  return results.filter(Boolean).length;
+}
+
+t.test('the role `edit` alone allows neither a lease nor a campaign', async (t) => {
+  const group = 'rbac.authorization.k8s.io';
+  const bound = await cluster.client().create(`/apis/${group}/v1/namespaces/default/rolebindings`, {
+    metadata: { name: 'editor' },
+    roleRef: { apiGroup: group, kind: 'ClusterRole', name: 'edit' },
+    subjects: [{ apiGroup: group, kind: 'User', name: 'editor' }],
+  });
+  t.equal(bound.code, 201);
+  const { leases, elections } = await connectAs(t, 'editor', []);
+  await t.rejects(leases.LeaseGrant({ TTL: 60 }), { status: StatusCode.PERMISSION_DENIED });
+  await t.rejects(elections.Campaign({ name: Buffer.from('x'), lease: 1 }), { status: StatusCode.PERMISSION_DENIED });
+});
+
+t.test('a lease lasts at most an hour, and the response says so', async (t) => {
+  const { leases } = await connectAs(t, 'patient');
+  t.equal(clampInteger((await leases.LeaseGrant({ TTL: 90 })).TTL), 90);
+  const { ID, TTL } = await leases.LeaseGrant({ TTL: 1_000_000_000 });
+  t.equal(clampInteger(TTL), 3600);
+  t.equal(clampInteger((await leases.LeaseTimeToLive({ ID })).grantedTTL), 3600);
+});
+
+t.test('the ServiceAccounts of a namespace together have at most 256 leases', async (t) => {
+  const first = await connectAs(t, 'system:serviceaccount:shop:first');
+  const second = await connectAs(t, 'system:serviceaccount:shop:second');
+  const { ID } = await first.leases.LeaseGrant({ TTL: 600 });
+  t.equal(await countGranted(300, () => second.leases.LeaseGrant({ TTL: 600 })), 255);
+  t.equal(await countKeys('/flotilla/grants/system%3Aserviceaccount%3Ashop%3A'), 256);
+  await t.rejects(first.leases.LeaseGrant({ TTL: 600 }), { message: /may have at most 256 leases/ });
+  const neighbour = await connectAs(t, 'system:serviceaccount:shop-2:first');
+  await t.resolves(neighbour.leases.LeaseGrant({ TTL: 600 }));
+  await first.leases.LeaseRevoke({ ID });
+  await t.resolves(second.leases.LeaseGrant({ TTL: 600 }));
+});
+
+t.test("a candidate's value is at most 4 KiB", async (t) => {
+  const { leases, elections } = await connectAs(t, 'wordy');
+  const campaign = { name: Buffer.from('wordy'), lease: (await leases.LeaseGrant({ TTL: 600 })).ID };
+  const tooLarge = { status: StatusCode.INVALID_ARGUMENT };
+  await t.rejects(elections.Campaign({ ...campaign, value: Buffer.alloc(4097) }), tooLarge);
+  const { leader = null } = await elections.Campaign({ ...campaign, value: Buffer.alloc(4096) });
+  await t.rejects(elections.Proclaim({ leader, value: Buffer.alloc(4097) }), tooLarge);
+});
+
+t.test('a user has at most 256 candidacies', async (t) => {
+  const { leases, elections } = await connectAs(t, 'ambitious');
+  const { ID } = await leases.LeaseGrant({ TTL: 600 });
+  t.equal(await countGranted(270, (i) => elections.Campaign({ name: Buffer.from(`office-${i}`), lease: ID })), 256);
+  t.equal(await countKeys('/flotilla/elections/office-'), 256);
+  await leases.LeaseRevoke({ ID });
+});
+
+t.test('only the newest 1024 elections without candidates keep the record of their last winner', async (t) => {
+  const { leases, elections } = await connectAs(t, 'steady');
+  const win = async (name: string) =>
+    elections.Campaign({ name: Buffer.from(name), lease: (await leases.LeaseGrant({ TTL: 600 })).ID });
+  await win('still-led');
+  for (let batch = 0; batch < 11; batch++) {
+    const keys = Array.from({ length: 100 }, (_, i) => `/flotilla/leaders/past-${batch}-${i}`);
+    await store.kv.txn({ success: keys.map((key) => ({ type: 'put', key, value: '1' })) });
+  }
+  const { leader } = await win('just-ended');
+  await leases.LeaseRevoke({ ID: leader?.lease ?? null });
+  const contested = await countKeys('/flotilla/elections/');
+  while ((await countKeys('/flotilla/leaders/')) > 1024 + contested)
+    await new Promise((resolve) => setTimeout(resolve, 20));
+  t.equal(await countKeys('/flotilla/leaders/still-led'), 1);
+  t.equal(await countKeys('/flotilla/leaders/past-10-'), 100);
+  t.equal(clampInteger((await win('just-ended')).previous_rev), clampInteger(leader?.rev));
+});
