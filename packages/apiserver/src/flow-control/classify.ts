@@ -4,7 +4,7 @@
  */
 import type { FlowSchema, flowcontrolV1 } from '@flotilla/api';
 import { type Attributes, type ResourceAttributes, qualifiedResource } from '../request/attributes.ts';
-import type { User } from '../request/user.ts';
+import { type User, limitedName } from '../request/user.ts';
 
 export interface Flow {
   readonly schema: FlowSchema;
@@ -28,7 +28,7 @@ export function classifier(schemas: readonly FlowSchema[]): Classify {
 function distinguisherOf({ spec }: FlowSchema, user: User, attributes: Attributes): string {
   switch (spec.distinguisherMethod?.type) {
     case 'ByUser':
-      return user.name;
+      return limitedName(user.name);
     case 'ByNamespace':
       return attributes.type === 'resource' ? attributes.namespace : '';
     default:

@@ -10,7 +10,7 @@ import type { FlowSchema, PriorityLevelConfiguration } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import type { Attributes } from '../request/attributes.ts';
-import type { User } from '../request/user.ts';
+import { type User, limitedName } from '../request/user.ts';
 import { type Classify, type Flow, classifier } from './classify.ts';
 import { defaultLevels, defaultSchemas, isMandatory } from './defaults.ts';
 import { type RejectionReason, flowMetrics } from './metrics.ts';
@@ -91,18 +91,19 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
   /** Whether a user may take more seats of a level: one user gets only a part of them, but always one request. */
   const mayHave = (level: PriorityLevel, { schema }: Flow, user: User, width: number): boolean => {
     if (schema.spec.distinguisherMethod?.type !== 'ByUser') return true;
-    const own = level.takenBy.get(user.name) ?? 0;
+    const own = level.takenBy.get(limitedName(user.name)) ?? 0;
     return own === 0 || own + width <= Math.max(1, Math.floor(level.nominal * userShare));
   };
 
   const seatIn = (level: PriorityLevel, flow: Flow, request: FlowRequest, queue?: Queue): Seat => {
     const { user, isMutating, width } = request;
+    const owner = limitedName(user.name);
     const kind = isMutating ? 'mutating' : 'reading';
     const beganMs = clock.monotonicMs();
     let held = 0;
     let isTaken = true;
     inFlight[kind]++;
-    level.change(user.name, width);
+    level.change(owner, width);
     const occupied = metrics.seats.with(flow.schema.metadata.name, level.name);
     occupied.add(width);
     if (queue) queue.work += expectedMs * width;
@@ -111,16 +112,16 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
       hold(bytes) {
         // The client has gone while its request was served, and nothing would release these bytes.
         if (!isTaken) return;
-        if (level.heldBytes > 0 && level.heldBytes + bytes > heldMaxBytes) throw rejection(flow, 'concurrency-limit');
+        if (!mayHold(level, flow, owner, bytes)) throw rejection(flow, 'concurrency-limit');
         held += bytes;
-        level.heldBytes += bytes;
+        level.hold(owner, bytes);
       },
       leave() {
         if (!isTaken) return;
         isTaken = false;
         inFlight[kind]--;
-        level.heldBytes -= held;
-        level.change(user.name, -width);
+        level.hold(owner, -held);
+        level.change(owner, -width);
         occupied.add(-width);
         if (queue) queue.work += (clock.monotonicMs() - beganMs - expectedMs) * width;
         letIn();
@@ -171,6 +172,8 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
       if (!leave) giveUp(level.line.limits.queueLengthLimit === 0 ? 'concurrency-limit' : 'queue-full');
       else if (signal.aborted) cancel();
       else signal.addEventListener('abort', cancel, { once: true });
+      // The others may wait only because their users have their share, and may not free a seat for a long time.
+      if (leave && waiting.mayBegin() && fits(level, request.width)) letIn();
     });
 
   configure(defaultLevels, defaultSchemas);
@@ -183,7 +186,7 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
         // Exempt levels have no limit of their own, but the server's memory is limited. The limit applies to each user
         // separately. Health checks have none: anybody may send them, even under the same name as the probes that need
         // the answer.
-        const own = level.takenBy.get(request.user.name) ?? 0;
+        const own = level.takenBy.get(limitedName(request.user.name)) ?? 0;
         if (request.attributes.type === 'resource' && own >= seats) throw rejection(flow, 'concurrency-limit');
         return seatIn(level, flow, request);
       }
@@ -200,6 +203,13 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
       return levels.values();
     },
   };
+}
+
+/** Where flows are distinguished by user, one whose answers stay unread gets only half of the level's bytes. */
+function mayHold(level: PriorityLevel, { schema }: Flow, owner: string, bytes: number): boolean {
+  const fits = (held: number, maxBytes: number): boolean => held === 0 || held + bytes <= maxBytes;
+  const isByUser = schema.spec.distinguisherMethod?.type === 'ByUser';
+  return fits(level.heldBytes, heldMaxBytes) && (!isByUser || fits(level.heldBy.get(owner) ?? 0, heldMaxBytes / 2));
 }
 
 function headersOf({ schema }: Flow, { uid }: PriorityLevel): Seat['headers'] {

@@ -15,6 +15,8 @@ export class PriorityLevel {
   taken = 0;
   /** Bytes of answers that its clients have not taken yet. */
   heldBytes = 0;
+  /** Those bytes by user. */
+  readonly heldBy = new Map<string, number>();
   /** Seats by user. */
   readonly takenBy = new Map<string, number>();
   readonly line = new WaitingLine(nobodyWaits);
@@ -61,8 +63,18 @@ export class PriorityLevel {
 
   change(user: string, seats: number): void {
     this.taken += seats;
-    const own = (this.takenBy.get(user) ?? 0) + seats;
-    if (own === 0) this.takenBy.delete(user);
-    else this.takenBy.set(user, own);
+    addTo(this.takenBy, user, seats);
   }
+
+  hold(user: string, bytes: number): void {
+    if (bytes === 0) return;
+    this.heldBytes += bytes;
+    addTo(this.heldBy, user, bytes);
+  }
+}
+
+function addTo(sums: Map<string, number>, user: string, amount: number): void {
+  const sum = (sums.get(user) ?? 0) + amount;
+  if (sum === 0) sums.delete(user);
+  else sums.set(user, sum);
 }

@@ -16,7 +16,7 @@ import { type CallHead, FilteredCall, FilteredRequest, type Filters, type Reques
 import { isImpersonationHeader } from '../filters/impersonation.ts';
 import { createPendingCalls } from '../flow-control/pending-calls.ts';
 import type { RequestInfo } from '../request/attributes.ts';
-import { type Requester, authenticated } from '../request/user.ts';
+import type { Requester } from '../request/user.ts';
 import { rpcErrorOf, statusOf } from './errors.ts';
 
 type Admit = NonNullable<RpcServerOptions['admit']>;
@@ -42,9 +42,6 @@ const seated: ReadonlySet<Method> = new Set<Method>([
   resourcesService.Delete,
   resourcesService.DeleteMany,
 ]);
-
-/** Stands in for the user of a bearer token until the token is verified. */
-const unverified = authenticated('', []);
 
 interface OpenCall {
   readonly call: FilteredCall;
@@ -77,7 +74,7 @@ export class FilteredCalls {
       // Recorded here, because the handler is not called unless the client sends its message.
       if (caller instanceof Promise) caller.catch(reject);
       if (!seated.has(method)) return () => call.close();
-      const release = this.#pending.add(caller instanceof Promise ? unverified : caller);
+      const release = this.#pending.add(caller);
       call.onQueued = release;
       return () => {
         release();

@@ -6,6 +6,7 @@ import t from 'tap';
 import type { Attributes } from '../../dist/request/attributes.js';
 import { type FlowControl, type FlowRequest, createFlowControl } from '../../dist/flow-control/flow-control.js';
 import type { Seat } from '../../dist/flow-control/seat.js';
+import { createPendingCalls } from '../../dist/flow-control/pending-calls.js';
 
 const lists: Attributes = {
   type: 'resource',
@@ -139,4 +140,47 @@ t.test('a response for a client that has gone holds no memory of its priority le
   abandoned.hold(256 * 1024 * 1024);
   const next = await flow.enter(request('joe', [], lists), never);
   t.doesNotThrow(() => next.hold(1));
+});
+
+const account = (namespace: string, name: string): FlowRequest =>
+  request(`system:serviceaccount:${namespace}:${name}`, ['system:serviceaccounts'], lists);
+
+t.test(
+  "stalled requests of a namespace's many ServiceAccounts leave seats and queues to other namespaces",
+  async (t) => {
+    const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock: createManualClock() });
+    for (let i = 0; i < 10_000; i++) enter(flow, account('hostile', `account-${i % 200}`));
+    const honest = enter(flow, account('shop', 'web'));
+    await turn();
+    t.ok(honest.seat);
+  },
+);
+
+t.test("one user's unread responses leave memory for the responses of others", async (t) => {
+  const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock: createManualClock() });
+  const hold = async (user: string, mebibytes: number) =>
+    (await flow.enter(request(user, [], lists), never)).hold(mebibytes << 20);
+  await hold('jane', 128);
+  await t.rejects(hold('jane', 128), { message: /too many requests/i });
+  await t.resolves(hold('joe', 128));
+});
+
+t.test('gRPC calls that a tenant never completes block neither the control plane nor other tenants', async (t) => {
+  const pending = createPendingCalls();
+  const fill = (callerOf: (index: number) => Parameters<typeof pending.add>[0]): void => {
+    const addAll = (): void => {
+      for (let i = 0; i < 10_000; i++) pending.add(callerOf(i));
+    };
+    t.throws(addAll, { message: /too many requests/i });
+  };
+  fill(() => request('jane', [], lists).user);
+  fill(() => request('system:anonymous', [], lists).user);
+  fill((i) => account('hostile', `account-${i}`).user);
+  for (let round = 0; round < 5; round++) {
+    fill((i) => Promise.resolve(account('hostile', `fresh-token-${i}`).user));
+    await turn();
+  }
+  t.doesNotThrow(() => pending.add(request('system:kube-scheduler', [], lists).user));
+  t.doesNotThrow(() => pending.add(account('shop', 'web').user));
+  t.doesNotThrow(() => pending.add(Promise.resolve(account('kube-system', 'job-controller').user)));
 });
