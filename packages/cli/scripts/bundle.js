@@ -190,6 +190,7 @@ const threads = {
   entryPoints: {
     'file-thread': 'packages/brain/dist/log/file-thread.js',
     'bcrypt-thread': 'packages/brain/dist/auth/bcrypt-thread.js',
+    'zstd-thread': 'packages/oci/dist/layers/zstd-thread.js',
     'certificate-thread': 'packages/cluster/dist/pki/certificate-thread.js',
     'renewal-thread': 'packages/api-client/dist/election/renewal-thread.js',
   },

@@ -2,16 +2,20 @@
  * Streams of layers. A layer is a plain, gzip or zstd tar archive; the magic bytes decide, because media types are
  * often wrong.
  */
+import { on } from 'node:events';
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
-import { Transform } from 'node:stream';
+import type { Transform } from 'node:stream';
+import { Worker } from 'node:worker_threads';
 import * as zlib from 'node:zlib';
-import { Decompress } from 'fzstd';
 import { layerTypes } from '../format/manifest.ts';
+import type { ZstdJob } from './zstd-thread.ts';
 
-/** Reads the archive in a file. Decompression errors are thrown to the reader. */
+/** Reads the archive in a file, and decompresses no faster than it is read. Decompression errors are thrown to the reader. */
 export function readArchive(path: string): AsyncIterable<Buffer> {
   // An unreadable file throws here, where the caller can catch it.
-  const decompressor = decompressorFor(layerTypeOf(path));
+  const type = layerTypeOf(path);
+  if (type === layerTypes.zstd && !createZstdDecompress) return readZstdInThread(path);
+  const decompressor = decompressorFor(type);
   const file = createReadStream(path, { highWaterMark: 1 << 18 });
   if (!decompressor) return file;
   file.once('error', (error) => decompressor.destroy(error));
@@ -26,37 +30,30 @@ export function layerTypeOf(path: string): string {
   return magic === '28b52ffd' ? layerTypes.zstd : layerTypes.plain;
 }
 
+/** Node's own zstd is five times as fast as `fzstd`, but exists only since Node 22.15. */
+const { createZstdDecompress } = zlib as { readonly createZstdDecompress?: () => Transform };
+
 function decompressorFor(type: string): Transform | undefined {
+  // oxlint-disable-next-line flotilla/bounded-decompression -- it is read with backpressure, within the free disk space
   if (type === layerTypes.gzip) return zlib.createGunzip({ chunkSize: 1 << 18 });
-  return type === layerTypes.zstd ? createUnzstd() : undefined;
+  // oxlint-disable-next-line flotilla/bounded-decompression -- likewise, and its window is at most 128 MiB
+  return type === layerTypes.zstd ? createZstdDecompress?.() : undefined;
 }
 
-/** Node's own zstd is five times as fast, but exists only since Node 22.15. */
-function createUnzstd(): Transform {
-  const own = (zlib as { readonly createZstdDecompress?: () => Transform }).createZstdDecompress;
-  if (own) return own();
-  const decompressor = new Decompress();
-  return new Transform({
-    construct(done) {
-      decompressor.ondata = (chunk) => void this.push(chunk);
-      done();
-    },
-    transform(chunk: Buffer, _encoding, done) {
-      attempt(done, () => void decompressor.push(chunk));
-    },
-    flush(done) {
-      attempt(done, () => void decompressor.push(new Uint8Array(0), true));
-    },
-  });
-}
-
-function attempt(done: (error?: Error) => void, action: () => void): void {
+async function* readZstdInThread(path: string): AsyncGenerator<Buffer, void> {
+  const job: ZstdJob = { path, unread: new Int32Array(new SharedArrayBuffer(4)) };
+  const worker = new Worker(new URL('./zstd-thread.js', import.meta.url), { workerData: job, execArgv: [] });
   try {
-    action();
-  } catch (error) {
-    return done(error as Error);
+    for await (const [block] of on(worker, 'message') as AsyncIterable<[Uint8Array | undefined]>) {
+      if (!block) return;
+      yield Buffer.from(block.buffer, block.byteOffset, block.length);
+      Atomics.sub(job.unread, 0, 1);
+      Atomics.notify(job.unread, 0);
+    }
+  } finally {
+    // The reader has left, so a later failure of the thread concerns nobody.
+    await worker.on('error', () => undefined).terminate();
   }
-  done();
 }
 
 /** In hex. */

@@ -11,7 +11,7 @@ import { type Clock, codeOf, messageOf, sleep } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import { type UserNamespace, readJson, removeTree, toolEnvironment, writeJson } from '@flotilla/linux';
 import { commitDraft, draftPath, draftPollMs, isBeingMade } from '../store/drafts.ts';
-import { spaceGuard } from '../store/free-space.ts';
+import { spaceGuard, freeBytes, NoSpaceError } from '../store/free-space.ts';
 import { type ImageStore, type LayerSummary, type StoredImage, isSummary, layerSummary } from '../store/image-store.ts';
 import { unusable } from '../format/manifest.ts';
 import { type LayerEntries, type Replacements, translateLayer } from './entries.ts';
@@ -157,13 +157,19 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
   const target = join(draft, filesName);
   mkdirSync(target, { mode: 0o755 });
   const hash = createHash('sha256');
+  // This also bounds what is never written, such as the content of whiteouts and the bytes after the end marker.
+  const maxBytes = freeBytes(draft);
   const chunks = (async function* () {
+    let bytes = 0;
     try {
       for await (const chunk of readArchive(blob)) {
+        bytes += chunk.length;
+        if (bytes > maxBytes) throw new NoSpaceError(draft, 'room for the whole layer');
         hash.update(chunk);
         yield chunk;
       }
     } catch (error) {
+      if (error instanceof NoSpaceError) throw error;
       throw unusable(`a layer can't be decompressed: ${messageOf(error)}`, error);
     }
   })();

@@ -20,12 +20,20 @@ export interface BlobSource {
 /** The maximum number of consecutive attempts without progress. */
 const maxIdleTries = 3;
 const retryMs = 250;
+/**
+ * A pull waits this long for another download of the same blob, and then starts its own. Any registry can name the digest
+ * of a popular layer, and then send it a byte at a time.
+ */
+const sharedWaitMs = 60_000;
 
 /** @throws OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE` */
 export async function downloadBlob(store: ImageStore, blob: Descriptor, source: BlobSource): Promise<void> {
   const path = store.blobPath(blob.digest);
   const { signal } = source.request;
-  while (!signal.aborted && isBeingMade(path)) await sleep(source.clock, draftPollMs, signal);
+  for (let waitedMs = 0; waitedMs < sharedWaitMs && !signal.aborted && isBeingMade(path); waitedMs += draftPollMs) {
+    if (store.hasBlob(blob)) break;
+    await sleep(source.clock, draftPollMs, signal);
+  }
   signal.throwIfAborted();
   if (store.hasBlob(blob)) return;
   const resumed = takeOverDraft(path);
@@ -46,7 +54,8 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
   } finally {
     closeSync(file);
   }
-  if (found === blob.digest) return commitDraft(draft, path);
+  // An earlier pull may have left more than this manifest announces.
+  if (found === blob.digest && statSync(draft).size === blob.size) return commitDraft(draft, path);
   rmSync(draft);
   // A power loss may have damaged the part that was already there.
   if (resumed !== undefined) return downloadBlob(store, blob, source);

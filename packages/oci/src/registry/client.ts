@@ -3,7 +3,7 @@
  * Reads go to the mirrors before the registry itself. The answers are not trusted: the caller compares digests.
  */
 import type { Readable } from 'node:stream';
-import { OperatingError, type TargetCheck, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, type TargetCheck, codeOf, messageOf, createBoundedMap, readBytes } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import type { ImageName } from '../format/image-name.ts';
 import { type Descriptor, documentMaxBytes, indexTypes, manifestTypes } from '../format/manifest.ts';
@@ -44,6 +44,9 @@ export interface RegistryClient {
 
 /** Maximum number of redirects. Registries often serve layers from another server. */
 const maxRedirects = 5;
+const maxAuthorizations = 256;
+/** A token goes into a header, and no server takes a larger one. */
+const tokenResponseMaxBytes = 256 * 1024;
 
 export interface RegistryClientOptions extends Omit<TransportOptions, 'tlsOf'> {
   readonly settings: RegistrySettings;
@@ -63,7 +66,7 @@ type Message = Pick<Request, 'headers' | 'body'> & { readonly method?: Request['
 export function createRegistryClient({ settings, ...options }: RegistryClientOptions): RegistryClient {
   const transport = createTransport({ ...options, tlsOf: settings.tlsOf });
   /** Endpoint, repository and credential → the `Authorization` header that worked. */
-  const authorizations = new Map<string, string>();
+  const authorizations = createBoundedMap<string, string>(maxAuthorizations);
 
   /** A registry on localhost may send its clients to other local servers. Any other registry may not. */
   const send = (request: Omit<Request, 'allowsLoopback' | 'signal'>, { endpoint, check, signal }: Route) => {
@@ -107,7 +110,8 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
     if (!wanted)
       return auth && challenges.some(({ scheme }) => scheme === 'basic') ? basicAuthorization(auth) : undefined;
     const answer = await send({ ...wanted, url: new URL(wanted.url) }, exchange);
-    if (answer.statusCode === 200) return `Bearer ${tokenOf(JSON.parse((await readAll(answer.body)).toString()))}`;
+    if (answer.statusCode === 200)
+      return `Bearer ${tokenOf(JSON.parse((await readAll(answer.body, tokenResponseMaxBytes)).toString()))}`;
     await answer.body.dump();
     return undefined;
   };
@@ -250,16 +254,9 @@ function hasContent({ statusCode }: Response): boolean {
 }
 
 /** @throws OperatingError `IMAGE_PULL_FAILED` if the document exceeds the size limit */
-async function readAll(body: AsyncIterable<Buffer>): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of body) {
-    size += chunk.length;
-    if (size > documentMaxBytes)
-      throw new OperatingError('IMAGE_PULL_FAILED', 'the response of the registry is too large');
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
+function readAll(body: AsyncIterable<Buffer>, maxBytes = documentMaxBytes): Promise<Buffer> {
+  const tooLarge = (): Error => new OperatingError('IMAGE_PULL_FAILED', 'the response of the registry is too large');
+  return readBytes(body, maxBytes, tooLarge);
 }
 
 async function rejectionOf({ statusCode, body }: Response, image: string): Promise<OperatingError> {

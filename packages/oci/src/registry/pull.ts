@@ -22,6 +22,7 @@ import {
   type Descriptor,
   type Manifest,
   type Platform,
+  documentMaxBytes,
 } from '../format/manifest.ts';
 import type { RegistryClient, RegistryRequest } from './client.ts';
 
@@ -55,6 +56,7 @@ export async function pullImage(
   const { store, registry, clock } = options;
   const { manifest, bytes, digest, named } = await findManifest(options, request);
   const { config, layers } = manifest;
+  if (config.size > documentMaxBytes) throw unusable(`its config is larger than ${documentMaxBytes} bytes`);
   const holder = { process: identifyChild(process.pid) };
   const releases = [store.hold({ holder, blobs: [digest, ...blobsOf(manifest)], layers: [] })];
   const bring = (blob: Descriptor, signal: AbortSignal): Promise<void> =>

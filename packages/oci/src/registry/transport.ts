@@ -25,6 +25,7 @@ import {
   dialTcp,
   sleep,
   timeoutSignal,
+  countInterimResponses,
 } from '@flotilla/base';
 import type { Dispatcher } from 'undici';
 import { type Environment, hostOf, openTunnel, portOf, proxyFor, proxyHeaders } from './http-proxy.ts';
@@ -118,7 +119,11 @@ export function createTransport(options: TransportOptions): Transport {
 
   const sendOnce = async ({ url, allowsLoopback, check, body = '', ...rest }: Request): Promise<Response> => {
     const reach = check ?? (allowsLoopback ? 'any' : 'remote');
-    const request = { ...rest, body: typeof body === 'function' ? body() : body || null };
+    const request = {
+      ...rest,
+      ...withInterimLimit(rest.signal),
+      body: typeof body === 'function' ? body() : body || null,
+    };
     const proxy = url.protocol === 'http:' ? proxyFor(url, env) : undefined;
     const path = url.pathname + url.search;
     if (!proxy) return (await agentFor(reach)).request({ ...request, origin: url.origin, path });
@@ -206,4 +211,16 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
       throw Object.assign(new Error('the connection timed out', { cause: error }), { code: 'ETIMEDOUT' });
     }
   };
+}
+
+/** Returns the options that abort a request after too many 1xx responses, each of which restarts its timeout. */
+function withInterimLimit(signal: AbortSignal): { readonly signal: AbortSignal; readonly onInfo: () => void } {
+  const flooded = new AbortController();
+  const count = countInterimResponses();
+  const onInfo = (): void => {
+    const error = count();
+    // undici must not be aborted from within its parser.
+    if (error) queueMicrotask(() => flooded.abort(error));
+  };
+  return { signal: AbortSignal.any([signal, flooded.signal]), onInfo };
 }

@@ -33,3 +33,9 @@ export function spaceGuard(directory: string): (bytes: number) => void {
     unchecked = 0;
   };
 }
+
+/** Returns the free space of the directory's file system, or 1 TiB if that does not count its blocks. */
+export function freeBytes(directory: string): number {
+  const { bsize, blocks, bavail } = statfsSync(directory);
+  return blocks > 0 ? bavail * bsize : 2 ** 40;
+}

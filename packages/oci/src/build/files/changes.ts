@@ -1,8 +1,7 @@
 /** Turns the upper directory of an overlay into a layer: the reverse of `layers/entries.ts`. */
 import { once } from 'node:events';
 import { posix } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { markHandled } from '@flotilla/base';
+import { markHandled, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
 import { opaqueMarker, partsOf, whiteout } from '../../layers/entries.ts';
@@ -38,7 +37,7 @@ const overlayRecords = 'SCHILY.xattr.user.overlay.';
 export async function* readChanges(upper: string, options: ChangeOptions): AsyncGenerator<Buffer> {
   const [file = '', ...args] = options.users.command(['tar', ...tarOptions, `--directory=${upper}`, '.']);
   const child = spawn(file, args, { env: toolEnvironment(), stdio: ['ignore', 'pipe', 'pipe'] });
-  const ending = Promise.all([text(child.stderr), once(child, 'close')]);
+  const ending = Promise.all([readTail(child.stderr), once(child, 'close')]);
   markHandled(ending);
   try {
     const chunks = (child.stdout as AsyncIterable<Buffer>)[Symbol.asyncIterator]();

@@ -1,5 +1,6 @@
 /** A stage of a build: an image that its instructions change, one after the other. */
 import { readFileSync } from 'node:fs';
+// oxlint-disable-next-line flotilla/bounded-read -- the size is checked before the file is read
 import { text } from 'node:stream/consumers';
 import { assert, isRecord } from '@flotilla/base';
 import { parseImageConfig } from '../../format/image-config.ts';

@@ -1,0 +1,109 @@
+/** A pod's author chooses the registry, and so all that a pull reads. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { type RequestListener, createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import type { Writable } from 'node:stream';
+import t, { type Test } from 'tap';
+import { type Clock, readBytes, systemClock } from '@flotilla/base';
+import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
+import { openImageLibrary, readRegistrySettings } from '@flotilla/oci';
+import { readArchive } from '../dist/layers/streams.js';
+import { temporaryDirectory } from './support/image-bench.ts';
+
+async function serve(t: Test, listener: RequestListener): Promise<string> {
+  const server = createServer(listener).listen(0, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return `localhost:${(server.address() as AddressInfo).port}`;
+}
+
+function openLibrary(t: Test, clock: Clock = systemClock) {
+  const directory = temporaryDirectory(t);
+  writeFileSync(join(directory, 'registries.yaml'), '{}');
+  const registries = readRegistrySettings(join(directory, 'registries.yaml'), { allowsLocalhost: true });
+  const library = openImageLibrary({ directory, registries, env: {}, clock });
+  t.teardown(() => library.close());
+  return (host: string, signal = new AbortController().signal) => library.pull(`${host}/app:1`, { signal });
+}
+
+function writeForever(stream: Writable | null, text: string): void {
+  stream?.write(text.repeat(1000), (error) => error ?? setImmediate(writeForever, stream, text));
+}
+
+t.test('a pull fails when a manifest, a token or the informational responses do not end', async (t) => {
+  const pull = openLibrary(t);
+  await t.rejects(pull(await serve(t, (_, response) => writeForever(response, ' '.repeat(64)))), {
+    message: /too large/,
+  });
+  const tokens = await serve(t, ({ url, headers }, response) => {
+    if (url?.startsWith('/token') === true) return writeForever(response, ' ');
+    response.writeHead(401, { 'www-authenticate': `Bearer realm="http://${headers.host}/token"` }).end();
+  });
+  await t.rejects(pull(tokens), { message: /too large/ });
+  const hints = await serve(t, ({ socket }) => writeForever(socket, 'HTTP/1.1 103 Early Hints\r\n\r\n'));
+  await t.rejects(pull(hints), { message: /too many 1xx/ });
+});
+
+t.test('an image whose config is too large is refused before that config is fetched', async (t) => {
+  const config = {
+    mediaType: 'application/vnd.oci.image.config.v1+json',
+    digest: `sha256:${'0'.repeat(64)}`,
+    size: 400 << 20,
+  };
+  const host = await serve(t, (_, response) => response.end(JSON.stringify({ schemaVersion: 2, config, layers: [] })));
+  await t.rejects(openLibrary(t)(host), { message: /its config is larger than 4194304 bytes/ });
+});
+
+t.test("a registry that never finishes a blob does not block another registry's pull of that blob", async (t) => {
+  const config = JSON.stringify({ os: 'linux', architecture: 'amd64', rootfs: { type: 'layers', diff_ids: [] } });
+  const digest = `sha256:${createHash('sha256').update(config).digest('hex')}`;
+  const descriptor = { mediaType: 'application/vnd.oci.image.config.v1+json', digest, size: config.length };
+  const manifest = JSON.stringify({ schemaVersion: 2, config: descriptor, layers: [] });
+  const honest = await serve(t, ({ url }, response) =>
+    response.end(url?.includes('/blobs/') === true ? config : manifest),
+  );
+  const progress = new EventTarget();
+  const stalling = await serve(t, ({ url }, response) => {
+    if (url?.includes('/blobs/') !== true) return void response.end(manifest);
+    response.write('{');
+    progress.dispatchEvent(new Event('stalled'));
+  });
+  const hurried: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(ms === 100 ? 0 : ms, ...rest) };
+  const pull = openLibrary(t, hurried);
+  const giveUp = new AbortController();
+  const stalled = pull(stalling, giveUp.signal);
+  await once(progress, 'stalled');
+  t.equal(await pull(honest), digest);
+  giveUp.abort();
+  await t.rejects(stalled, { name: 'AbortError' });
+});
+
+/** A zstd frame whose blocks each have 4 bytes, and stand for 128 KiB of one letter. */
+function writeZstdRuns(
+  t: Test,
+  { blocks, windowLog }: { readonly blocks: number; readonly windowLog: number },
+): string {
+  const runs = Buffer.alloc(4 * blocks, Buffer.of(0x02, 0x00, 0x10, 0x61));
+  const lastBlock = Buffer.of(0x01, 0x00, 0x00);
+  const path = join(temporaryDirectory(t), 'layer');
+  writeFileSync(path, Buffer.concat([Buffer.of(0x28, 0xb5, 0x2f, 0xfd, 0, (windowLog - 10) << 3), runs, lastBlock]));
+  return path;
+}
+
+t.test('a zstd layer is decompressed no faster than it is read, and with a bounded window', async (t) => {
+  const small = await readBytes(readArchive(writeZstdRuns(t, { blocks: 40, windowLog: 20 })), 8 << 20);
+  t.ok(small.equals(Buffer.alloc(40 << 17, 'a')), 'an ordinary layer is whole');
+
+  const before = retainedBytes();
+  const bomb = readArchive(writeZstdRuns(t, { blocks: 4096, windowLog: 17 }))[Symbol.asyncIterator]();
+  await bomb.next();
+  const grown = retainedBytes() - before;
+  t.ok(grown < 32 << 20, `${grown} bytes for the beginning of 512 MiB`);
+  await bomb.return?.();
+
+  const greedy = readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 30 }));
+  await t.rejects(readBytes(greedy, 8 << 20), { message: /requires too much memory/ });
+});
