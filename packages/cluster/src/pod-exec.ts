@@ -1,12 +1,12 @@
 /** Runs a command in a container, over the WebSocket protocol `v5.channel.k8s.io`: the first byte of a message names its channel. */
 import { once } from 'node:events';
 import { type Readable, Writable } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import type { WriteStream } from 'node:tty';
 import type { Status } from '@flotilla/api';
 import { type ApiClientOptions, authorizationOf } from '@flotilla/api-client';
-import { OperatingError, messageOf, unlessAborted } from '@flotilla/base';
+import { OperatingError, messageOf, unlessAborted, readBytes } from '@flotilla/base';
 import { WebSocket } from 'ws';
+import { errorStreamMaxBytes } from '@flotilla/cri';
 
 export interface PodExecution {
   readonly namespace: string;
@@ -53,12 +53,13 @@ export async function execInPod(
   });
   socket.on('message', (message: Buffer) => {
     const bytes = message.subarray(1);
-    if (message[0] === channels.status) statusText += bytes.toString();
-    else onOutput(bytes, message[0] === channels.stdout ? 'stdout' : 'stderr');
+    if (message[0] !== channels.status) onOutput(bytes, message[0] === channels.stdout ? 'stdout' : 'stderr');
+    else if (statusText.length + bytes.length <= errorStreamMaxBytes) statusText += bytes.toString();
+    else socket.emit('error', new Error('the status of the command is too large'));
   });
   socket.on('unexpected-response', (_, response) => {
-    void text(response).then(
-      (body) => socket.emit('error', new Error(parseStatus(body).message)),
+    void readBytes(response, errorStreamMaxBytes).then(
+      (body) => socket.emit('error', new Error(parseStatus(body.toString()).message)),
       () => socket.terminate(),
     );
   });

@@ -347,3 +347,12 @@ t.test('a younger Ingress of another namespace cannot replace the certificate of
   t.equal(socket.getPeerCertificate().subject.CN, 'shop');
   socket.destroy();
 });
+
+t.test('a pod may send a few informational responses, but not any number', async (t) => {
+  const hints = 'HTTP/1.1 103 Early Hints\r\n\r\n';
+  const pod: RequestListener = ({ url, socket }) =>
+    void socket.write(url === '/public/few' ? `${hints.repeat(3)}HTTP/1.1 204 OK\r\n\r\n` : hints.repeat(200));
+  const bench = await open(t, { pod });
+  t.match(await bench.send(['GET /public/few HTTP/1.1']), /^HTTP\/1.1 204/);
+  t.match(await bench.send(['GET /public/many HTTP/1.1']), /^HTTP\/1.1 502/);
+});

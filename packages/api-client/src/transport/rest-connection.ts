@@ -5,7 +5,7 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { type SecureContext, createSecureContext } from 'node:tls';
-import { messageOf } from '@flotilla/base';
+import { messageOf, createLineSplitter, readBytes } from '@flotilla/base';
 import { type BearerToken, authorizationOf } from './transport.ts';
 import { isAborted, unreachable } from './unreachable.ts';
 
@@ -99,33 +99,32 @@ function bareHost({ hostname }: URL): string {
   return hostname.startsWith('[') ? hostname.slice(1, -1) : hostname;
 }
 
-/** The whole body as text. */
+/** A list comes in one body. V8 has no string of more than 512 MiB. */
+const bodyMaxBytes = 500 << 20;
+/** For the Status, or the page of a proxy, that comes with an error code. */
+const errorBodyMaxBytes = 16 << 20;
+/** For one event of a watch, as in client-go. */
+const lineMaxLength = 16 << 20;
+
+/** Returns the whole body as text. */
 export async function readText(server: string, response: http.IncomingMessage): Promise<string> {
-  response.setEncoding('utf8');
-  let text = '';
   try {
-    for await (const chunk of response) text += String(chunk);
+    return (await readBytes(response, (response.statusCode ?? 0) >= 400 ? errorBodyMaxBytes : bodyMaxBytes)).toString();
   } catch (error) {
     throw unreachable(server, error);
   }
-  return text;
 }
 
-/** The body line by line, without empty lines. Leaving the loop closes the connection. */
-export async function* readLines(
-  server: string,
-  response: http.IncomingMessage,
-  { yieldsUnterminated = false } = {},
-): AsyncGenerator<string, void> {
-  response.setEncoding('utf8');
-  let rest = '';
+/** Yields the body line by line, without empty lines. Leaving the loop closes the connection. */
+export async function* readLines(server: string, response: http.IncomingMessage): AsyncGenerator<string, void> {
+  const splitter = createLineSplitter(lineMaxLength);
   try {
-    for await (const chunk of response) {
-      const lines = (rest + String(chunk)).split('\n');
-      rest = lines.pop() ?? '';
-      for (const line of lines) if (line.trim() !== '') yield line;
+    for await (const chunk of response.setEncoding('utf8')) {
+      for (const { text, isEnded } of splitter.add(String(chunk))) {
+        if (!isEnded) throw new Error(`a line is longer than ${lineMaxLength} characters`);
+        if (text.trim() !== '') yield text;
+      }
     }
-    if (yieldsUnterminated && rest !== '') yield rest;
   } catch (error) {
     throw unreachable(server, `the stream was interrupted: ${messageOf(error)}`);
   } finally {

@@ -18,7 +18,9 @@ export interface DescribedModel extends Described<Model> {
 
 export async function loadDescriptions(): Promise<Descriptions> {
   const { packed } = await import('../../gen/descriptions.js');
-  return JSON.parse(brotliDecompressSync(Buffer.from(packed, 'base64')).toString()) as Descriptions;
+  return JSON.parse(
+    brotliDecompressSync(Buffer.from(packed, 'base64'), { maxOutputLength: 64 << 20 }).toString(),
+  ) as Descriptions;
 }
 
 /** The model with all descriptions. A field without one has that of the model that it refers to. */

@@ -1,11 +1,20 @@
 /** A question over HTTP whose answer is JSON. Each one has a connection of its own; the time and the size of an answer are bounded. */
-import { request as httpRequest } from 'node:http';
+import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { parseJson } from '@flotilla/api';
-import { OperatingError, codeOf, dialTcp, messageOf, timeoutSignal, underHttps } from '@flotilla/base';
+import {
+  OperatingError,
+  codeOf,
+  dialTcp,
+  messageOf,
+  timeoutSignal,
+  underHttps,
+  limitInterimResponses,
+  readBytes,
+} from '@flotilla/base';
 
 /** PEM. */
 export interface ClientTls {
@@ -34,6 +43,8 @@ export interface JsonQuestion {
 }
 
 const defaultAnswerMaxBytes = 3 * 1024 * 1024;
+/** As much of an error's body as client-go quotes. */
+const errorTextMaxLength = 2048;
 
 /** An answer with an error code. The message is Kubernetes' own. */
 class ErrorAnswer extends Error {
@@ -111,10 +122,10 @@ function secured(plain: Duplex, { url, tls = {} }: JsonQuestion): Duplex {
   return socket;
 }
 
-function exchange(question: JsonQuestion, socket: Duplex, signal: AbortSignal): Promise<unknown> {
+async function exchange(question: JsonQuestion, socket: Duplex, signal: AbortSignal): Promise<unknown> {
   const { method, url, headers, body, answerMaxBytes = defaultAnswerMaxBytes } = question;
   const text = body === undefined ? undefined : JSON.stringify(body);
-  return new Promise((resolve, reject) => {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const request = (url.protocol === 'http:' ? httpRequest : httpsRequest)(url, {
       method,
       signal,
@@ -125,27 +136,10 @@ function exchange(question: JsonQuestion, socket: Duplex, signal: AbortSignal): 
         ...headers,
       },
     });
-    request.once('error', reject);
-    request.once('response', (response) => {
-      const parts: Buffer[] = [];
-      let length = 0;
-      response.on('error', reject);
-      response.on('data', (part: Buffer) => {
-        length += part.length;
-        if (length > answerMaxBytes) response.destroy(new Error('the response is too large'));
-        else parts.push(part);
-      });
-      response.once('end', () => {
-        const answer = Buffer.concat(parts).toString();
-        const status = response.statusCode ?? 0;
-        if (status < 200 || status > 299) return reject(new ErrorAnswer(status, answer));
-        try {
-          return resolve(parseJson(answer));
-        } catch (error) {
-          return reject(error instanceof Error ? error : new Error(messageOf(error)));
-        }
-      });
-    });
-    request.end(text);
+    limitInterimResponses(request).on('error', reject).once('response', resolve).end(text);
   });
+  const answer = (await readBytes(response, answerMaxBytes)).toString();
+  const status = response.statusCode ?? 0;
+  if (status < 200 || status > 299) throw new ErrorAnswer(status, answer.slice(0, errorTextMaxLength));
+  return parseJson(answer);
 }

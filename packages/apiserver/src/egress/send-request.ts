@@ -1,7 +1,7 @@
 /** Sends a request over a connection pool. A server may close an idle connection just as it is reused. */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { codeOf } from '@flotilla/base';
+import { codeOf, limitInterimResponses } from '@flotilla/base';
 
 export interface Answered {
   readonly response: IncomingMessage;
@@ -19,7 +19,7 @@ export async function sendRequest(
   open: () => ClientRequest,
   writeBody: (call: ClientRequest) => void = (call) => void call.end(),
 ): Promise<Answered> {
-  const call = open();
+  const call = limitInterimResponses(open());
   try {
     return await new Promise((resolve, reject) => {
       call.on('error', reject);

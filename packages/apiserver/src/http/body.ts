@@ -1,5 +1,5 @@
 /** Reads a request's body, bounded. */
-import { messageOf } from '@flotilla/base';
+import { messageOf, ByteCollector } from '@flotilla/base';
 import {
   type Codec,
   applyPatchType,
@@ -24,11 +24,9 @@ export function readBody(request: HttpRequest): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const tooLarge = (): void => reject(requestEntityTooLarge(`limit is ${bodyMaxBytes}`));
     if (Number(request.headers['content-length'] ?? 0) > bodyMaxBytes) return tooLarge();
-    const chunks: Buffer[] = [];
-    let size = 0;
+    const body = new ByteCollector();
     const take = (chunk: Buffer): void => {
-      size += chunk.length;
-      if (size <= bodyMaxBytes) return void chunks.push(chunk);
+      if (body.size + chunk.length <= bodyMaxBytes) return body.add(chunk);
       request.off('data', take).pause();
       tooLarge();
     };
@@ -38,7 +36,7 @@ export function readBody(request: HttpRequest): Promise<Buffer> {
     if (request.readableEnded) return resolve(Buffer.alloc(0));
     if (request.destroyed) return closed();
     request.on('data', take).on('error', closed).on('close', closed);
-    request.on('end', () => resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks, size)));
+    request.on('end', () => resolve(body.take()));
   });
 }
 

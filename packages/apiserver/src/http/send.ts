@@ -2,6 +2,7 @@
  * Sends answers in pieces, as fast as the client reads them, so that a socket buffers only one piece. A client that
  * reads nothing for a while is disconnected.
  */
+// oxlint-disable-next-line flotilla/bounded-read -- it collects the server's own answer
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';

@@ -51,6 +51,12 @@ export interface SecurePort {
   close(graceMs: number): Promise<void>;
 }
 
+/**
+ * Anyone can open such a connection, and leave the answers on all its streams unread. kube-apiserver allows 100 streams,
+ * but its clients open further connections, while a gRPC client puts all its watches on one.
+ */
+const limitsWithoutCertificate = { maxConcurrentStreams: 1000 };
+
 /** @throws OperatingError `LISTEN_FAILED`. */
 export async function openSecurePort(options: SecurePortOptions): Promise<SecurePort> {
   const server = createServer(
@@ -82,7 +88,7 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
     else socket.getPeerCertificate();
     socket.on('error', (error) => options.logger.debug('a connection failed', { error: messageOf(error) }));
     if (socket.alpnProtocol !== 'h2') for (const listener of http1) listener.call(server, socket);
-    else options.http2.accept(socket);
+    else options.http2.accept(socket, socket.authorized ? undefined : limitsWithoutCertificate);
   });
   const takeOver = connectionsTakenOver(options.listener, options.isAggregated);
   const stream = streamsOverWebSockets(options.listener);

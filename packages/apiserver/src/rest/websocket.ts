@@ -4,7 +4,13 @@
  */
 import type { ServerResponse } from 'node:http';
 import { Writable } from 'node:stream';
-import { type HttpHandler, type HttpResponse, type UpgradeListener, asksForWebSocket } from '@flotilla/wire';
+import {
+  type HttpHandler,
+  type HttpResponse,
+  type UpgradeListener,
+  asksForWebSocket,
+  answerPings,
+} from '@flotilla/wire';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { protobuf } from '../http/format.ts';
 import { isWatch } from '../http/query.ts';
@@ -18,7 +24,7 @@ const logPath = /^\/api\/v1\/namespaces\/[^/]+\/pods\/[^/]+\/log$/u;
 const base64Protocol = 'base64.binary.k8s.io';
 
 export function streamsOverWebSockets(handler: HttpHandler): UpgradeListener {
-  const server = new WebSocketServer({ noServer: true, clientTracking: false, maxPayload });
+  const server = new WebSocketServer({ noServer: true, clientTracking: false, autoPong: false, maxPayload });
   return (request, socket, head) => {
     const [path = '', query] = (request.url ?? '').split('?');
     const asksForWatch = oldWatchPath.test(path) || isWatch(new URLSearchParams(query));
@@ -59,7 +65,7 @@ class WebSocketResponse extends Writable implements HttpResponse {
       const { request, socket, head } = this.#upgrade;
       this.#server.handleUpgrade(request, socket, head, (webSocket) => {
         webSocket.on('error', () => webSocket.terminate());
-        this.#webSocket = webSocket;
+        this.#webSocket = answerPings(webSocket);
       });
     } else {
       this.#rejection = beginRejection(this.#upgrade, code, headers);

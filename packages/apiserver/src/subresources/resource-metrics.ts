@@ -3,7 +3,6 @@
  * does not answer, and a pod that has just started, have no metrics yet, and are left out. A kubelet may be hostile:
  * its response counts only for its own node and pods, and one that is malformed is dropped.
  */
-import type { IncomingMessage } from 'node:http';
 import {
   type CpuStats,
   type Kind,
@@ -24,7 +23,7 @@ import {
   serviceUnavailable,
   timestamp,
 } from '@flotilla/api';
-import { type Clock, type Logger, createTtlCache, messageOf, timeoutSignal } from '@flotilla/base';
+import { type Clock, type Logger, createTtlCache, messageOf, timeoutSignal, readBytes } from '@flotilla/base';
 import { parseVersion } from '../cache/version.ts';
 import { everything } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -47,7 +46,7 @@ const freshMs = 2_000;
 const scrapeTimeoutMs = 5_000;
 const nodesMax = 5_000;
 /** A real kubelet sends about 5 KiB for each pod. */
-const summaryMaxLength = 16 * 1024 * 1024;
+const summaryMaxBytes = 16 * 1024 * 1024;
 
 type Period = Pick<NodeMetrics, 'timestamp' | 'window'>;
 
@@ -76,7 +75,7 @@ function summaries({ kubelets, clock, logger }: Sources): Summaries {
     try {
       const address = await kubelets.addressOf(nodeName, { ...context, signal });
       const response = await kubelets.get(address, { path: '/stats/summary', signal, skipsVerification: false });
-      const body = await textOf(response);
+      const body = (await readBytes(response, summaryMaxBytes)).toString();
       if (response.statusCode === 200) return summaryIn(JSON.parse(body) as StatsSummary);
       logger.warn('a kubelet returned no resource metrics', {
         node: nodeName,
@@ -135,16 +134,6 @@ async function read<T extends Node | Pod>(
 
 function headOf({ apiVersion, kind }: Kind, { name, namespace, labels }: NodeMetrics['metadata'], period: Period) {
   return { apiVersion, kind, metadata: { name, namespace, labels, creationTimestamp: period.timestamp } };
-}
-
-/** @throws Error if the response is too large */
-async function textOf(response: IncomingMessage): Promise<string> {
-  let text = '';
-  for await (const chunk of response.setEncoding('utf8') as AsyncIterable<string>) {
-    text += chunk;
-    if (text.length > summaryMaxLength) throw new Error('the response is too large');
-  }
-  return text;
 }
 
 /** @throws Error if it is malformed */

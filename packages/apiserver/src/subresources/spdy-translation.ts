@@ -4,11 +4,12 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { Duplex, PassThrough } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { badRequest } from '@flotilla/api';
-import { type SpdyStream, spdySession } from '@flotilla/cri';
+import { type SpdyStream, spdySession, errorStreamMaxBytes } from '@flotilla/cri';
 import { type WebSocket, WebSocketServer, createWebSocketStream } from 'ws';
+import { answerPings } from '@flotilla/wire';
+import { readBytes } from '@flotilla/base';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { type Destination, chunks, upgradedConnection } from './forward.ts';
 
@@ -63,7 +64,12 @@ function accept({ request }: Exchange, protocol: string): Promise<{ socket: WebS
   });
   request.socket.on('data', (chunk: Buffer) => client.push(chunk) || request.socket.pause());
   request.socket.on('end', () => client.push(null)).on('close', () => client.destroy());
-  const server = new WebSocketServer({ noServer: true, clientTracking: false, maxPayload: messageMaxBytes });
+  const server = new WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    autoPong: false,
+    maxPayload: messageMaxBytes,
+  });
   // The library would refuse the slash in the name of the tunnel's protocol.
   delete request.headers['sec-websocket-protocol'];
   server.on('headers', ([, ...lines]) => {
@@ -73,7 +79,7 @@ function accept({ request }: Exchange, protocol: string): Promise<{ socket: WebS
     server.on('wsClientError', ({ message }) => reject(badRequest(message)));
     // Only HTTP/1.1 has upgrades.
     server.handleUpgrade(request as IncomingMessage, client, Buffer.alloc(0), (socket) =>
-      resolve({ socket, answer: { code: 101, headers, chunks: chunks(output) } }),
+      resolve({ socket: answerPings(socket), answer: { code: 101, headers, chunks: chunks(output) } }),
     );
   });
 }
@@ -112,7 +118,7 @@ async function joinChannels(socket: WebSocket, connection: Duplex, query: URLSea
   // Clients wait for a first message before they trust the connection.
   const greeted = send(stdout ? channels.stdout : stderr ? channels.stderr : channels.error, Buffer.alloc(0));
   const [status] = await Promise.all([
-    buffer(error),
+    readBytes(error, errorStreamMaxBytes),
     greeted,
     relay(channels.stdout, stdout),
     relay(channels.stderr, stderr),

@@ -86,3 +86,16 @@ t.test('a websocket for anything else is declined: the request is answered as ev
   const [error] = (await once(open(`${configMaps}/here`), 'error')) as [Error];
   t.match(error.message, /200/);
 });
+
+t.test('a flood of pings is not answered one by one, but the last ping is', async (t) => {
+  const socket = open(`${configMaps}?watch=true`);
+  await once(socket, 'open');
+  const pongs = on(socket, 'pong') as AsyncIterable<[Buffer]>;
+  for (let i = 1; i <= 5000; i++) socket.ping(String(i));
+  let count = 0;
+  for await (const [data] of pongs) {
+    count++;
+    if (data.toString() === '5000') break;
+  }
+  t.ok(count < 5000, `${count} pongs`);
+});

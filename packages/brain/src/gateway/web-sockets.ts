@@ -6,6 +6,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type RawData, WebSocket, WebSocketServer } from 'ws';
+import { answerPings } from '@flotilla/wire';
 import type { Exchange, Reply } from './exchange.ts';
 
 /** Writing pauses while the client has this many unread bytes. */
@@ -32,11 +33,14 @@ export function createWebSockets({ maxTextBytes, answer }: WebSocketsOptions): W
     server ??= new WebSocketServer({
       noServer: true,
       clientTracking: false,
+      autoPong: false,
       maxPayload: maxTextBytes,
       // A browser needs the server to confirm the subprotocol that carried the token.
       handleProtocols: (protocols) => (protocols.has('Bearer') ? 'Bearer' : false),
     });
-    server.handleUpgrade(request, socket, head, (webSocket) => answer(new WebSocketExchange(webSocket, request)));
+    server.handleUpgrade(request, socket, head, (webSocket) =>
+      answer(new WebSocketExchange(answerPings(webSocket), request)),
+    );
   };
 }
 

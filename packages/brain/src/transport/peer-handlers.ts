@@ -1,6 +1,7 @@
 /** The receiving side of `flotilla.v1.Peer`. */
 import type { NodeId } from '@flotilla/raft';
 import { type CallContext, type Handlers, RpcError, StatusCode, pushed } from '@flotilla/wire';
+import { limitStalls, systemClock } from '@flotilla/base';
 import { decodeFrame, encodeValue } from './frame.ts';
 import { type Hello, peerService, readHello, removedText } from './peer-service.ts';
 import type { PeerReceiver } from './transport.ts';
@@ -14,6 +15,9 @@ export interface PeerHandlersOptions {
 }
 
 const empty = new Uint8Array(0);
+
+/** A member takes one snapshot at a time, so a sender that has gone silent would keep the next leader's out. */
+const snapshotStallMs = 120_000;
 
 export function peerHandlers(options: PeerHandlersOptions): Handlers<typeof peerService> {
   const { receiver, onReceived } = options;
@@ -36,7 +40,7 @@ export function peerHandlers(options: PeerHandlersOptions): Handlers<typeof peer
       const first = await frames.next();
       const [message] = first.done === true ? [] : decode(first.value, { from: hello.from, to: hello.to });
       if (message?.type !== 'snapshot') throw new RpcError(StatusCode.INVALID_ARGUMENT, 'expected a snapshot message');
-      await receiver.receiveSnapshot({ message, chunks: { [Symbol.asyncIterator]: () => frames } });
+      await receiver.receiveSnapshot({ message, chunks: limitStalls(frames, systemClock, snapshotStallMs) });
       yield empty;
     },
     /** A member that was removed may still ask whether it was. */

@@ -17,8 +17,7 @@ import {
 } from 'node:http';
 import { Agent, request as httpsRequest } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
-import { text } from 'node:stream/consumers';
-import { OperatingError, limitConnections, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, limitConnections, messageOf, timeoutSignal, readTail } from '@flotilla/base';
 import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { ownCommand } from '../terminal/hints.ts';
 
@@ -99,7 +98,7 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
 export function whyUnavailable({ link }: DashboardProxy): Promise<string | undefined> {
   return new Promise((resolve) => {
     get(link, { agent: false, signal: timeoutSignal(3_000) }, (answer) =>
-      resolve(answer.statusCode === 503 ? text(answer) : void answer.resume()),
+      resolve(answer.statusCode === 503 ? readTail(answer) : void answer.resume()),
     ).on('error', () => resolve(undefined));
   });
 }

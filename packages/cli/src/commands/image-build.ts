@@ -1,5 +1,6 @@
 /** `flotilla image build`: builds an image where the nodes find it, and rolls the workloads that use its tags. */
 import { readFileSync } from 'node:fs';
+// oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
 import { text } from 'node:stream/consumers';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
 import { type BuildRequest, type BuiltImage, build, pruneBuildCache } from '@flotilla/oci/build';

@@ -1,4 +1,5 @@
 /** Loads the project that the flags of `flotilla compose` name. */
+// oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
 import { text } from 'node:stream/consumers';
 import { type Project, loadProject } from '@flotilla/compose/project';
 

@@ -1,8 +1,7 @@
 /** `flotilla compose logs`, and the output of `up`: the lines of many containers, each behind its replica's name. */
-import { createInterface } from 'node:readline';
 import type { Pod } from '@flotilla/api';
 import { restQuery } from '@flotilla/api-client/rest';
-import { OperatingError, codeOf, durationMs, messageOf, systemClock } from '@flotilla/base';
+import { OperatingError, codeOf, durationMs, messageOf, systemClock, readLogLines } from '@flotilla/base';
 import { type FollowedState, type ProjectState, followState, readState } from '@flotilla/compose/project';
 import { connectionTo } from '@flotilla/sdk';
 import { timeText } from '../terminal/units.ts';
@@ -102,7 +101,9 @@ function logPrinter(session: Session, flags: Selection): (source: Source, tail: 
     const path = `/api/v1/namespaces/${session.namespace}/pods/${pod.metadata.name}/log${search}`;
     try {
       const input = await connection.stream({ method: 'GET', path, accept: '*/*', signal });
-      for await (const line of createInterface({ input, crlfDelay: Infinity })) session.print(prefixOf(label) + line);
+      for await (const { text } of readLogLines(input)) {
+        for (const line of text.replace(/\r$/, '').split('\r')) session.print(prefixOf(label) + line);
+      }
     } catch (error) {
       if (!signal.aborted && codeOf(error) !== 'NotFound')
         session.report(`warning: the log of ${label}: ${messageOf(error)}`);

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { existsSync, lstatSync, readFileSync, readlinkSync } from 'node:fs';
 import { join, posix, relative, resolve } from 'node:path';
 import { Readable } from 'node:stream';
+// oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own files
 import { buffer } from 'node:stream/consumers';
 import { OperatingError, messageOf, sleep, systemClock } from '@flotilla/base';
 import { type FollowedState, type Project, type ServiceState, type WatchRule } from '@flotilla/compose/project';

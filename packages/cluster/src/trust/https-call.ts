@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { OperatingError, isRecord } from '@flotilla/base';
+import { OperatingError, isRecord, readBytes } from '@flotilla/base';
 
 export interface HttpsCall {
   readonly url: string;
@@ -22,7 +22,7 @@ export interface HttpsResponse {
 }
 
 const timeoutMs = 10_000;
-const responseMaxLength = 2 * 1024 * 1024;
+const responseMaxBytes = 2 * 1024 * 1024;
 
 /** @throws Error if there is no whole response in 10 s */
 export async function httpsCall({ url, authority, post, signal }: HttpsCall): Promise<HttpsResponse> {
@@ -40,11 +40,7 @@ export async function httpsCall({ url, authority, post, signal }: HttpsCall): Pr
   call.end(post && JSON.stringify(post.body));
   const [response] = (await once(call, 'response')) as [IncomingMessage];
   call.on('error', (error) => response.destroy(error));
-  let text = '';
-  for await (const chunk of response.setEncoding('utf8')) {
-    text += String(chunk);
-    if (text.length > responseMaxLength) throw new Error('the response is too large');
-  }
+  const text = (await readBytes(response, responseMaxBytes)).toString();
   const body: unknown =
     response.headers['content-type']?.startsWith('application/json') === true ? JSON.parse(text) : {};
   const { date } = response.headers;

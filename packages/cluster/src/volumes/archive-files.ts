@@ -5,9 +5,8 @@ import { createReadStream, createWriteStream, existsSync, lstatSync, renameSync,
 import { open } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, codeOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, codeOf, syncDirectory, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { listClaimPods } from './claim-pods.ts';
 import type { ClaimName, VolumeContext } from './context.ts';
@@ -98,7 +97,7 @@ async function* filter(
   await once(child, 'spawn').catch((cause: unknown) => {
     throw new OperatingError('ARCHIVE_FAILED', `this archive needs the program ${program}: install it`, { cause });
   });
-  const outcome = Promise.allSettled([pipeline(input, child.stdin), text(child.stderr), once(child, 'exit')]);
+  const outcome = Promise.allSettled([pipeline(input, child.stdin), readTail(child.stderr), once(child, 'exit')]);
   try {
     yield* child.stdout as AsyncIterable<Buffer>;
     const [fed, messages] = await outcome;

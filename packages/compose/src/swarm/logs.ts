@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { isFinished } from '@flotilla/api';
-import { type RestConnection, readLines, readText } from '@flotilla/api-client/rest';
-import { allEnded, markHandled, messageOf, sleep, systemClock } from '@flotilla/base';
+import { type RestConnection, readText } from '@flotilla/api-client/rest';
+import { allEnded, markHandled, messageOf, sleep, systemClock, readLogLines } from '@flotilla/base';
 import { type Call, namespace } from './engine-api.ts';
 import { findService, listServices } from './services.ts';
 import { type SwarmTask, findTask, listTasks, serviceIdOf } from './tasks.ts';
@@ -78,9 +78,12 @@ async function copyLog(
     const path = `/api/v1/namespaces/${namespace}/pods/${pod.metadata.name}/log?${options.toString()}`;
     const log = await connection.send({ method: 'GET', path, signal });
     if (log.statusCode !== 200) throw new Error((await readText(connection.server, log)).trim());
-    for await (const line of readLines(connection.server, log, { yieldsUnterminated: true })) {
-      const space = line.indexOf(' ');
-      await write(line.slice(0, space), line.slice(space + 1), 1);
+    /** The time of a line that continues in the next piece. */
+    let continued: string | undefined;
+    for await (const { text, isEnded } of readLogLines(log)) {
+      const time = continued ?? text.slice(0, text.indexOf(' '));
+      await write(time, continued === undefined ? text.slice(time.length + 1) : text, 1);
+      continued = isEnded ? undefined : time;
     }
   } catch (error) {
     // The node of one task may be down, and the logs of the others are still wanted.

@@ -14,7 +14,16 @@ import {
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import { type Duplex, pipeline } from 'node:stream';
-import { type Clock, type Dial, type DialTarget, type Logger, codeOf, joinSockets, messageOf } from '@flotilla/base';
+import {
+  type Clock,
+  type Dial,
+  type DialTarget,
+  type Logger,
+  codeOf,
+  joinSockets,
+  messageOf,
+  limitInterimResponses,
+} from '@flotilla/base';
 import { requestTarget } from '../routes/request-target.ts';
 import type { Destination } from '../routes/table.ts';
 import { type Client, passedOn, requestHeaders } from './headers.ts';
@@ -74,7 +83,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     const headers = { ...requestHeaders(request.headers, clientOf(request)), ...more };
     // The agent gets these options, and with them the target's `dial` and `pool`.
     const options: ClientRequestArgs = { ...target, agent, method, path: path + query, headers };
-    return httpRequest(options);
+    return limitInterimResponses(httpRequest(options));
   };
 
   const attempt = (target: ProxyTarget, request: Request, response: Response): Promise<Attempt> =>

@@ -42,6 +42,8 @@ type Server = HttpServer | Http2SecureServer;
 const substituteOffset = 8000;
 /** The time after which a connection without requests is closed, as in nginx. */
 const idleTimeoutMs = 75_000;
+/** For each HTTP/2 connection, as in nginx. Node's default is no limit. */
+const maxConcurrentStreams = 128;
 
 /** Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
 export async function listen({
@@ -62,6 +64,7 @@ export async function listen({
   const plain = createServer({ keepAliveTimeout: idleTimeoutMs });
   const secure = createSecureServer({
     allowHTTP1: true,
+    settings: { maxConcurrentStreams },
     handshakeTimeout: tlsHandshakeTimeoutMs,
     cert,
     key,

@@ -1,7 +1,7 @@
 /** JSON over Node's HTTP, for the hub and the agent. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { badRequest } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { messageOf, readBytes } from '@flotilla/base';
 
 export function sendJson(response: ServerResponse, code: number, body: unknown): void {
   const text = JSON.stringify(body);
@@ -10,14 +10,8 @@ export function sendJson(response: ServerResponse, code: number, body: unknown):
 
 /** @throws ApiError BadRequest */
 export async function readBody(message: IncomingMessage, maxBytes: number): Promise<string> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of message as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > maxBytes) throw badRequest(`the body is larger than ${maxBytes} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString();
+  const tooLarge = (): Error => badRequest(`the body is larger than ${maxBytes} bytes`);
+  return (await readBytes(message, maxBytes, tooLarge)).toString();
 }
 
 /** Reads at most 256 KiB. @throws ApiError BadRequest */

@@ -1,0 +1,46 @@
+/** What the API server reads from webhooks, aggregated API servers, kubelets and proxied pods. */
+import { once } from 'node:events';
+import { request } from 'node:http';
+import { type AddressInfo, createServer } from 'node:net';
+import { gzipSync } from 'node:zlib';
+import { sendAnswer } from '@flotilla/wire/test/support/hostile-server';
+import t, { type Test } from 'tap';
+import { askJson } from '../../dist/egress/ask-json.js';
+import { sendRequest } from '../../dist/egress/send-request.js';
+
+async function serve(t: Test, opening: string | Buffer, repeated?: string): Promise<URL> {
+  const answer = { opening: Buffer.from(opening), ...(repeated !== undefined && { repeated: Buffer.from(repeated) }) };
+  const server = createServer((socket) => {
+    socket.on('error', () => socket.destroy()).once('data', () => sendAnswer(socket, answer));
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => void server.close());
+  return new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+}
+
+const ask = (url: URL): Promise<unknown> => askJson({ method: 'GET', url, timeoutMs: 3_600_000 });
+const hints = 'HTTP/1.1 103 Early Hints\r\n\r\n';
+const ok = 'HTTP/1.1 200 OK\r\n';
+
+t.test("a webhook's answer is bounded in size, and is never decompressed", async (t) => {
+  t.strictSame(await ask(await serve(t, `${hints}${ok}content-length: 2\r\n\r\n{}`)), {});
+  await t.rejects(ask(await serve(t, `${ok}\r\n`, ' ')), { message: /too large: the limit is 3145728 bytes/ });
+  await t.rejects(ask(await serve(t, `${ok}x: `, 'v')), { message: /Header overflow/ });
+  await t.rejects(ask(await serve(t, '', hints)), { message: /too many 1xx/ });
+  const zipped = gzipSync('{}');
+  const head = Buffer.from(`${ok}content-encoding: gzip\r\ncontent-length: ${zipped.length}\r\n\r\n`);
+  await t.rejects(ask(await serve(t, Buffer.concat([head, zipped]))), { code: 'NO_ANSWER' });
+});
+
+t.test("only the beginning of a webhook's error is quoted", async (t) => {
+  const url = await serve(t, `HTTP/1.1 500 Error\r\ncontent-length: 100000\r\n\r\n${'x'.repeat(100_000)}`);
+  await t.rejects(ask(url), { message: /\("x{2048}"\)/ });
+});
+
+t.test('a proxied server may not send informational responses without end', async (t) => {
+  const url = await serve(t, '', hints);
+  await t.rejects(
+    sendRequest(() => request(url)),
+    { code: 'INPUT_TOO_LARGE' },
+  );
+});
