@@ -7,6 +7,7 @@ import { testContainerStart } from './tenants/container-start.ts';
 import { testKeptLayers } from './tenants/kept-layers.ts';
 import { testLinks } from './tenants/links.ts';
 import { testQuota } from './tenants/quota.ts';
+import { testProbeAnswers } from './tenants/probe-answers.ts';
 import { testRights } from './tenants/rights.ts';
 import { testTargets } from './tenants/targets.ts';
 import { testServices } from './tenants/services.ts';
@@ -22,4 +23,5 @@ void t.test('tenants on a server with the sandbox and a worker with containerd',
   await testLinks(t, cluster);
   await testServices(t, cluster);
   await testKeptLayers(t, cluster);
+  await testProbeAnswers(t, cluster);
 });

@@ -1,0 +1,138 @@
+/**
+ * The published HTTP/2 floods against each listener that speaks HTTP/2. The store and the API server use our own engine. The
+ * ingress, and the store with `--grpc-server=grpc-js`, use Node's. The kubelet speaks only HTTP/1.1.
+ */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { connect as connectHttp2 } from 'node:http2';
+import { type AddressInfo, type Socket, connect as connectTcp } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import t, { type Test } from 'tap';
+import { startCluster } from '@flotilla/apiserver/test/support/cluster';
+import { ownNetwork, silentLogger, systemClock } from '@flotilla/base';
+import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
+import { planCluster, startAll } from '@flotilla/brain/test/support/cluster';
+import { floodsOfClients, sendFlood } from '@flotilla/wire/test/support/client-floods';
+import { type Fields, FrameType, putFields } from '@flotilla/wire/test/support/raw-client';
+import { createHttpProxy } from '../../packages/ingress/dist/proxy/http-proxy.js';
+import { listen } from '../../packages/ingress/dist/proxy/listeners.js';
+
+interface Listener {
+  connect(): Socket;
+  /** Connects as another user, where there are users. Default: `connect`. */
+  readonly connectHonestly?: () => Socket;
+  /** The header fields of a valid request. */
+  readonly request: Fields;
+  /** The limit on concurrent streams that it must announce. */
+  readonly maxStreams: number;
+  /** The floods that it may read to their end, because they cost it little. It must disconnect all others. */
+  readonly absorbs: RegExp;
+}
+
+const get = (path: string): Fields => ({
+  ':method': 'GET',
+  ':scheme': 'https',
+  ':authority': 'localhost',
+  ':path': path,
+});
+const secureTo =
+  (port: number, identity = {}) =>
+  () =>
+    connectTls(port, '127.0.0.1', { ...identity, rejectUnauthorized: false, ALPNProtocols: ['h2'] });
+const ourEngineAbsorbs = /data dribble|zero-length headers|data buffering|HPACK bomb/;
+/** nghttp2 does not count PRIORITY frames. */
+const nodeAbsorbs = new RegExp(`${ourEngineAbsorbs.source}|resource loop`);
+
+async function startStore(
+  t: Test,
+  { port, engine }: { port: 'clientPort' | 'peerPort'; engine: string },
+): Promise<Listener> {
+  const plan = await planCluster(1, { 'grpc-server': engine });
+  const [member] = await startAll(plan);
+  t.teardown(async () => {
+    await member?.close();
+    await plan.clean();
+  });
+  const path = port === 'clientPort' ? '/etcdserverpb.KV/Range' : '/flotilla.v1.Peer/Members';
+  return {
+    connect: () => connectTcp(plan.members[0]?.[port] ?? 0, '127.0.0.1'),
+    request: { ...putFields, ':path': path },
+    maxStreams: 100_000,
+    absorbs: engine === 'flotilla' ? ourEngineAbsorbs : nodeAbsorbs,
+  };
+}
+
+async function startApiServer(t: Test): Promise<Listener> {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.stop());
+  const port = Number(cluster.server.address.split(':')[1]);
+  const connectHonestly = secureTo(port, await cluster.authority.client('honest'));
+  return {
+    connect: secureTo(port),
+    connectHonestly,
+    request: get('/version'),
+    maxStreams: 1000,
+    absorbs: ourEngineAbsorbs,
+  };
+}
+
+/** Its backend has a response of 1 MiB for each request. */
+async function startIngress(t: Test): Promise<Listener> {
+  const page = Buffer.alloc(1 << 20);
+  const pod = createServer((_request, response) => response.end(page)).listen(0, '127.0.0.1');
+  await once(pod, 'listening');
+  const find = () => [{ host: '127.0.0.1', port: (pod.address() as AddressInfo).port }];
+  const proxy = createHttpProxy({ find, network: ownNetwork, clock: systemClock, logger: silentLogger });
+  const ports = { address: '127.0.0.1', httpPort: 0, httpsPort: 0 };
+  const ingress = await listen({ ...ports, proxy, clock: systemClock, certificateFor: () => undefined });
+  t.teardown(async () => {
+    await ingress.close();
+    proxy.close();
+    pod.close().closeAllConnections();
+  });
+  return { connect: secureTo(ingress.https), request: get('/'), maxStreams: 128, absorbs: nodeAbsorbs };
+}
+
+/** Returns the HTTP status of the answer to a valid request on a new connection. */
+async function askHonestly({ connect, connectHonestly = connect, request }: Listener): Promise<unknown> {
+  const session = connectHttp2('http://localhost', { createConnection: connectHonestly });
+  try {
+    const stream = session.request(request);
+    stream.end(request[':method'] === 'POST' ? Buffer.alloc(5) : undefined);
+    const [fields] = (await once(stream, 'response')) as [Fields];
+    return fields[':status'];
+  } finally {
+    session.destroy();
+  }
+}
+
+const listeners: Readonly<Record<string, (t: Test) => Promise<Listener>>> = {
+  'the API server': startApiServer,
+  "the store's client port": (t) => startStore(t, { port: 'clientPort', engine: 'flotilla' }),
+  "the store's peer port": (t) => startStore(t, { port: 'peerPort', engine: 'flotilla' }),
+  'the store on grpc-js': (t) => startStore(t, { port: 'clientPort', engine: 'grpc-js' }),
+  'the ingress': startIngress,
+};
+
+for (const [name, start] of Object.entries(listeners)) {
+  await t.test(`${name} withstands the known HTTP/2 floods`, async (t) => {
+    const listener = await start(t);
+    t.equal(await askHonestly(listener), 200);
+    const before = retainedBytes();
+    for (const [title, flood] of Object.entries(floodsOfClients)) {
+      await t.test(title, async (t) => {
+        const socket = listener.connect();
+        t.teardown(() => void socket.destroy());
+        const { isDisconnected, frames } = await sendFlood(socket, flood, listener.request);
+        t.equal(await askHonestly(listener), 200, 'an honest client is served meanwhile');
+        const grown = isDisconnected ? 0 : retainedBytes() - before;
+        t.ok(isDisconnected || listener.absorbs.test(title), 'the attacker is disconnected');
+        t.ok(grown < 48 << 20, `the attacker holds ${grown >> 20} MiB`);
+        const announced = frames.find(({ type }) => type === FrameType.SETTINGS)?.payload;
+        const limit = Buffer.alloc(6);
+        limit.writeUInt32BE(listener.maxStreams, limit.writeUInt16BE(3));
+        t.ok(announced?.includes(limit), `the limit is ${listener.maxStreams} streams`);
+      });
+    }
+  });
+}
