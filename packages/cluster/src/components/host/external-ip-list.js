@@ -1,0 +1,44 @@
+/**
+ * Creates the allow list for `externalIPs`. Earlier versions served every address, so the first list of a cluster allows each namespace
+ * the addresses that its Services have. For a new cluster that list is empty.
+ */
+import { configMaps, externalIpAllowList, namespaces, requestedExternalIps, services, } from '@flotilla/api';
+import { isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
+/** Marks the list's namespace once the first list exists. A list that is deleted must come back empty, and not allow what tenants ask for. */
+const importedAnnotation = 'flotilla.dev/external-ips-imported';
+/** Idempotent. Several servers may call it at once. */
+export async function ensureExternalIpList(api, logger, signal) {
+    const home = { name: externalIpAllowList.namespace };
+    const { metadata } = await api.resource(namespaces).get(home, { signal });
+    const isFirst = metadata.annotations?.[importedAnnotation] === undefined;
+    if (!(await unlessNotFound(api.resource(configMaps).get(externalIpAllowList, { signal })))) {
+        const data = isFirst ? addressesByNamespace((await api.resource(services).list({ signal })).items) : {};
+        await api
+            .resource(configMaps)
+            .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: externalIpAllowList, data }, { signal })
+            .catch((error) => {
+            if (!isAlreadyExists(error))
+                throw error;
+        });
+        if (Object.keys(data).length > 0) {
+            logger.warn('the externalIPs that Services had before the upgrade were allowed; review them', {
+                configMap: `${externalIpAllowList.namespace}/${externalIpAllowList.name}`,
+                namespaces: Object.keys(data).join(),
+            });
+        }
+    }
+    if (!isFirst)
+        return;
+    const body = { metadata: { annotations: { [importedAnnotation]: 'true' } } };
+    await api.resource(namespaces).patch(home, { type: 'application/merge-patch+json', body }, { signal });
+}
+function addressesByNamespace(all) {
+    const found = new Map();
+    for (const service of all) {
+        const { namespace = '' } = service.metadata;
+        for (const address of requestedExternalIps(service))
+            found.set(namespace, (found.get(namespace) ?? new Set()).add(address));
+    }
+    return Object.fromEntries([...found].map(([namespace, addresses]) => [namespace, [...addresses].join(', ')]));
+}
+//# sourceMappingURL=external-ip-list.js.map
