@@ -233,7 +233,7 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
 }
 
 for (const engine of grpcEngines) {
-  const connect = (test: Teardown, options: Omit<ChannelOptions, 'engine' | 'connect'>) => {
+  const connect = (test: Teardown, options: Omit<ChannelOptions, 'engine' | 'connect' | 'maxFieldBytes'>) => {
     const channel = openChannel({ ...options, engine });
     test.teardown(() => channel.close());
     return connectService(channel, kvService);

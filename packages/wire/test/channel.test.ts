@@ -101,7 +101,10 @@ interface ByHand {
   accepted(): Promise<Heard>;
 }
 
-async function serveByHand(test: Teardown, options: Partial<Omit<ChannelOptions, 'connect'>>): Promise<ByHand> {
+async function serveByHand(
+  test: Teardown,
+  options: Partial<Omit<ChannelOptions, 'connect' | 'maxFieldBytes'>>,
+): Promise<ByHand> {
   const connections: Heard[] = [];
   const listener = createServer((socket) => {
     connections.push(new Heard(socket));

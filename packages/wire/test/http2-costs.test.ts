@@ -178,9 +178,13 @@ t.test('our client ends the floods of a server', async (t) => {
   };
   t.match(await check(await serveHostileAnswer(t, compressedHealthAnswer(100))), { status: 1 });
   await t.rejects(check(await serveHostileAnswer(t, compressedHealthAnswer(5 << 20))), {
-    status: StatusCode.RESOURCE_EXHAUSTED,
+    message: /after decompression larger than max 4194304/,
   });
   for (const [title, answer] of Object.entries(floodsOfServers)) {
-    await t.rejects(check(await serveHostileAnswer(t, answer)), { status: StatusCode.INTERNAL }, title);
+    await t.rejects(
+      check(await serveHostileAnswer(t, answer)),
+      { status: StatusCode.INTERNAL, message: /too many|too large|invalid header|PUSH_PROMISE/ },
+      title,
+    );
   }
 });

@@ -40,8 +40,8 @@ t.test('the role `edit` alone allows neither a lease nor a campaign', async (t) 
   });
   t.equal(bound.code, 201);
   const { leases, elections } = await connectAs(t, 'editor', []);
-  await t.rejects(leases.LeaseGrant({ TTL: 60 }), { status: StatusCode.PERMISSION_DENIED });
-  await t.rejects(elections.Campaign({ name: Buffer.from('x'), lease: 1 }), { status: StatusCode.PERMISSION_DENIED });
+  await t.rejects(leases.LeaseGrant({ TTL: 60 }), { message: /forbidden/ });
+  await t.rejects(elections.Campaign({ name: Buffer.from('x'), lease: 1 }), { message: /forbidden/ });
 });
 
 t.test('a lease lasts at most an hour, and the response says so', async (t) => {
@@ -68,7 +68,7 @@ t.test('the ServiceAccounts of a namespace together have at most 256 leases', as
 t.test("a candidate's value is at most 4 KiB", async (t) => {
   const { leases, elections } = await connectAs(t, 'wordy');
   const campaign = { name: Buffer.from('wordy'), lease: (await leases.LeaseGrant({ TTL: 600 })).ID };
-  const tooLarge = { status: StatusCode.INVALID_ARGUMENT };
+  const tooLarge = { message: /at most 4096 bytes/ };
   await t.rejects(elections.Campaign({ ...campaign, value: Buffer.alloc(4097) }), tooLarge);
   const { leader = null } = await elections.Campaign({ ...campaign, value: Buffer.alloc(4096) });
   await t.rejects(elections.Proclaim({ leader, value: Buffer.alloc(4097) }), tooLarge);

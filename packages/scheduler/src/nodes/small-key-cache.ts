@@ -11,7 +11,7 @@ const keyMaxLength = 8192;
 export function createSmallKeyCache<V>(
   capacity: number,
   dropped?: (value: V) => void,
-): Omit<BoundedMap<string, V>, 'size'> {
+): Omit<BoundedMap<string, V>, 'size' | 'delete'> {
   const entries = createBoundedMap<string, V>(capacity, dropped);
   return {
     get: (key) => (key.length > keyMaxLength ? undefined : entries.get(key)),
