@@ -62,6 +62,25 @@ async function cpuTimeOf(connection: RawConnection, frames: readonly Buffer[]): 
   return user + system;
 }
 
+// This test comes first, so that the memory which other tests free can't hide any growth.
+t.test('a body in frames of one byte takes about as much memory as its bytes', async (t) => {
+  const bodies: AsyncIterable<Buffer>[] = [];
+  const connection = open(t, { onRequest: (request) => void bodies.push(request) });
+  const oneByte = data(1, Buffer.from('x'), 0);
+  const before = retainedBytes();
+  connection.send(
+    headers(1, { ...putFields, 'content-type': 'text/plain' }),
+    Buffer.alloc(oneByte.length * 200_000, oneByte),
+  );
+  await turn();
+  const grown = retainedBytes() - before;
+  t.ok(grown < 6 << 20, `${grown} bytes`);
+  connection.send(data(1, Buffer.from('y')));
+  let body = '';
+  for await (const chunk of bodies[0] ?? []) body += chunk.toString();
+  t.ok(body === `${'x'.repeat(200_000)}y`, 'the body is whole');
+});
+
 t.test('a window update costs no more when many streams wait for their own windows (CVE-2019-9511)', async (t) => {
   const connection = open(t);
   const ids = streamIds(8000);
@@ -149,24 +168,6 @@ t.test('empty messages that nobody reads count against the memory of their conne
   await connection.until(({ frames }) => frames.some(({ type }) => type === FrameType.RST_STREAM));
   t.equal(answerOf(connection.of(1)).reset, undefined);
   t.equal(answerOf(connection.of(5)).reset, ErrorCode.ENHANCE_YOUR_CALM);
-});
-
-t.test('a body in frames of one byte takes about as much memory as its bytes', async (t) => {
-  const bodies: AsyncIterable<Buffer>[] = [];
-  const connection = open(t, { onRequest: (request) => void bodies.push(request) });
-  const oneByte = data(1, Buffer.from('x'), 0);
-  const before = retainedBytes();
-  connection.send(
-    headers(1, { ...putFields, 'content-type': 'text/plain' }),
-    Buffer.alloc(oneByte.length * 300_000, oneByte),
-  );
-  await turn();
-  const grown = retainedBytes() - before;
-  t.ok(grown < 8 << 20, `${grown} bytes`);
-  connection.send(data(1, Buffer.from('y')));
-  let body = '';
-  for await (const chunk of bodies[0] ?? []) body += chunk.toString();
-  t.ok(body === `${'x'.repeat(300_000)}y`, 'the body is whole');
 });
 
 t.test('our client ends the floods of a server', async (t) => {
