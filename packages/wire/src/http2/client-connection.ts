@@ -89,7 +89,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   readonly #reader = new FrameReader(this);
   readonly #blocks: HeaderBlocks<undefined>;
   #nextStreamId = 1;
-  /** The acknowledgements that were written since the socket was last seen empty. */
+  /** The acknowledgements that were written since the socket became congested. */
   #unreadAcks = 0;
   /** How many requests the server takes at a time. */
   #maxStreams: number;
@@ -110,6 +110,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
       // Keep reading: if both ends stopped reading, they would wait for each other.
       onCongested: () => undefined,
       onDrained: () => {
+        this.#unreadAcks = 0;
         for (const stream of this.#paused) this.offerCapacity(stream);
       },
     });
@@ -362,8 +363,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   /** Counts a frame that we must acknowledge. A client never stops reading, so it limits what a server leaves unread. */
   #countAnswered(visitedStreams: number): void {
     this.#inbound.flood.count(visitedStreams);
-    this.#unreadAcks = this.socket.writableLength === 0 ? 0 : this.#unreadAcks + 1;
-    if (this.#unreadAcks > maxUnreadAcks) {
+    if (this.#sender.congested && ++this.#unreadAcks > maxUnreadAcks) {
       throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'the server does not read our acknowledgements');
     }
   }
