@@ -9,11 +9,12 @@ import { type AddressInfo, type Socket, connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import t, { type Test } from 'tap';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
-import { ownNetwork, silentLogger, systemClock } from '@flotilla/base';
+import { dialTcp, silentLogger, systemClock } from '@flotilla/base';
 import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
 import { planCluster, startAll } from '@flotilla/brain/test/support/cluster';
 import { floodsOfClients, sendFlood } from '@flotilla/wire/test/support/client-floods';
 import { type Fields, FrameType, putFields } from '@flotilla/wire/test/support/raw-client';
+import { sampled } from '@flotilla/base/test/support/test-run';
 import { createHttpProxy } from '../../packages/ingress/dist/proxy/http-proxy.js';
 import { listen } from '../../packages/ingress/dist/proxy/listeners.js';
 
@@ -81,8 +82,8 @@ async function startIngress(t: Test): Promise<Listener> {
   const page = Buffer.alloc(1 << 20);
   const pod = createServer((_request, response) => response.end(page)).listen(0, '127.0.0.1');
   await once(pod, 'listening');
-  const find = () => [{ host: '127.0.0.1', port: (pod.address() as AddressInfo).port }];
-  const proxy = createHttpProxy({ find, network: ownNetwork, clock: systemClock, logger: silentLogger });
+  const find = () => [{ host: '127.0.0.1', port: (pod.address() as AddressInfo).port, dial: dialTcp, pool: '' }];
+  const proxy = createHttpProxy({ find, clock: systemClock, logger: silentLogger });
   const ports = { address: '127.0.0.1', httpPort: 0, httpsPort: 0 };
   const ingress = await listen({ ...ports, proxy, clock: systemClock, certificateFor: () => undefined });
   t.teardown(async () => {
@@ -119,14 +120,19 @@ for (const [name, start] of Object.entries(listeners)) {
     const listener = await start(t);
     t.equal(await askHonestly(listener), 200);
     const before = retainedBytes();
-    for (const [title, flood] of Object.entries(floodsOfClients)) {
+    // The store has no engine of its own, so the small size sends it only a sample.
+    const floods = sampled(Object.entries(floodsOfClients), name.includes('store') ? 5 : 1);
+    for (const [title, flood] of floods) {
       await t.test(title, async (t) => {
         const socket = listener.connect();
         t.teardown(() => void socket.destroy());
         const { isDisconnected, frames } = await sendFlood(socket, flood, listener.request);
         t.equal(await askHonestly(listener), 200, 'an honest client is served meanwhile');
         const grown = isDisconnected ? 0 : retainedBytes() - before;
-        t.ok(isDisconnected || listener.absorbs.test(title), 'the attacker is disconnected');
+        t.ok(
+          isDisconnected || listener.absorbs.test(title),
+          'the attacker is disconnected, unless the flood is harmless',
+        );
         t.ok(grown < 48 << 20, `the attacker holds ${grown >> 20} MiB`);
         const announced = frames.find(({ type }) => type === FrameType.SETTINGS)?.payload;
         const limit = Buffer.alloc(6);

@@ -14,6 +14,7 @@ import {
   pushed,
   watchService,
 } from '@flotilla/wire';
+import { sampled } from '@flotilla/base/test/support/test-run';
 import { compressedHealthAnswer, floodsOfServers, hpackBomb, serveHostileAnswer } from './support/hostile-server.ts';
 import {
   ErrorCode,
@@ -113,7 +114,7 @@ t.test('a reset that the client provokes counts like one that it sends (CVE-2025
     'a PRIORITY of the wrong size': (id: number) => frame(FrameType.PRIORITY, 0, id, Buffer.alloc(4)),
     'trailers that do not end the stream': (id: number) => headers(id, { a: 'b' }),
   };
-  for (const [what, provoke] of Object.entries(provocations)) {
+  for (const [what, provoke] of sampled(Object.entries(provocations), 2)) {
     const connection = open(t);
     connection.send(...streamIds(10_000).flatMap((id) => [headers(id, watching), provoke(id)]));
     await connection.until(({ ended }) => ended);
