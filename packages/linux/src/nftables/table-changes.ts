@@ -1,8 +1,7 @@
 /** Follows the changes that other programs make to nftables in this process's network namespace. It costs nothing while there are none. */
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { text } from 'node:stream/consumers';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, readTail } from '@flotilla/base';
 import { readScript, spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '../tools.ts';
 import { isOwnSender } from './nft.ts';
@@ -37,7 +36,7 @@ export async function followTableChanges(listener: TableChangeListener, signal: 
   const kill = (): void => void child.kill('SIGKILL');
   signal.addEventListener('abort', kill);
   try {
-    const [complaint] = await Promise.all([text(child.stderr), once(child, 'close')]);
+    const [complaint] = await Promise.all([readTail(child.stderr), once(child, 'close')]);
     if (!signal.aborted) throw new OperatingError('NFT_FAILED', complaint.trim() || 'the helper process was killed');
   } finally {
     signal.removeEventListener('abort', kill);
