@@ -2,6 +2,7 @@
 import { type AddressHolder, isInRanges, shortIpv6 } from '@flotilla/base';
 import type { Namespace, Node, Pod, Service } from '../object.ts';
 import { isFinished } from '../pod/lifecycle.ts';
+import { type AllowList, judgeExternalIps, requestedExternalIps } from './external-ips.ts';
 
 /** The Pod Security level that a namespace's label enforces; undefined for none and for `privileged`. */
 export function enforcedLevel({ metadata }: Pick<Namespace, 'metadata'>): string | undefined {
@@ -21,10 +22,13 @@ export function heldAddresses(pod: Pick<Pod, 'status'>): readonly string[] {
   return addresses.filter((address) => address !== '').map(shortIpv6);
 }
 
-/** The cluster IPs of a Service and the addresses of its load balancer. Anyone can write `externalIPs`, so they prove nothing. */
+/** The cluster IPs of a Service, the addresses of its load balancer, and the external IPs that it asks for. */
 export function serviceAddresses(service: Service): readonly string[] {
-  const balancers = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);
-  return [...clusterIps(service), ...balancers.map(shortIpv6)];
+  return [...clusterIps(service), ...balancerIps(service), ...requestedExternalIps(service)];
+}
+
+function balancerIps({ status }: Service): readonly string[] {
+  return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []).map(shortIpv6);
 }
 
 function clusterIps({ spec: { clusterIP = '', clusterIPs = [] } }: Service): readonly string[] {
@@ -39,6 +43,8 @@ export interface ClusterAddresses {
   readonly nodes: readonly Node[];
   /** CIDRs of pods and Services, in addition to the nodes' pod CIDRs. */
   readonly ranges: readonly string[];
+  /** An external IP counts only if it is allowed here. Otherwise a tenant could cut others off from any outside host by naming it. */
+  readonly allowList: AllowList;
 }
 
 /**
@@ -48,7 +54,7 @@ export interface ClusterAddresses {
 export function addressHolder(
   address: string,
   namespace: string | undefined,
-  { nodes, ranges, ...known }: ClusterAddresses,
+  { nodes, ranges, allowList, ...known }: ClusterAddresses,
 ): AddressHolder {
   const pods = known.pods.filter((pod) => heldAddresses(pod).includes(address));
   if (pods.some(({ metadata }) => metadata.namespace === namespace)) return 'namespace';
@@ -58,7 +64,10 @@ export function addressHolder(
   // The endpoints of a Service without a selector can lead anywhere.
   const selectsPods = Object.keys(service?.spec.selector ?? {}).length > 0;
   if (service) return service.metadata.namespace === namespace && selectsPods ? 'namespace' : 'cluster';
-  if (known.services.some((one) => serviceAddresses(one).includes(address))) return 'machine';
   const podCidrs = nodes.flatMap(({ spec }) => spec.podCIDRs ?? spec.podCIDR ?? []);
-  return pods.length > 0 || isInRanges(address, [...ranges, ...podCidrs]) ? 'cluster' : 'outside';
+  if (pods.length > 0 || isInRanges(address, [...ranges, ...podCidrs])) return 'cluster';
+  const rules = { allowList, podRanges: [], clusterIps: new Set<string>() };
+  const isPublishedBy = (one: Service): boolean =>
+    balancerIps(one).includes(address) || judgeExternalIps(one, rules).served.includes(address);
+  return known.services.some(isPublishedBy) ? 'machine' : 'outside';
 }

@@ -1,6 +1,6 @@
 /** What an address leads to, as seen from one namespace. */
 import t from 'tap';
-import { type Node, type Pod, type Service, addressHolder } from '@flotilla/api';
+import { type Node, type Pod, type Service, addressHolder, parseAllowList } from '@flotilla/api';
 
 const pod = (namespace: string, podIP: string, status: Pod['status'] = {}): Pod => ({
   apiVersion: 'v1',
@@ -27,6 +27,7 @@ const node: Node = {
 t.test('only the running pods and the selecting Services of a namespace are its own', (t) => {
   const cluster = {
     nodes: [node],
+    allowList: parseAllowList({ data: { victim: '203.0.113.0/24' } }),
     ranges: ['10.96.0.0/12'],
     pods: [
       pod('tenant', '10.244.0.2'),
@@ -39,6 +40,7 @@ t.test('only the running pods and the selecting Services of a namespace are its 
     services: [
       service('tenant', { clusterIP: '10.96.0.2', externalIPs: ['10.244.0.3', '203.0.113.9'] }),
       service('tenant', { clusterIP: '10.96.0.3', selector: {} }),
+      service('victim', { clusterIP: '10.96.0.5', externalIPs: ['203.0.113.5'] }),
       service('victim', { clusterIP: '10.96.0.4' }, { loadBalancer: { ingress: [{ ip: '198.51.100.7' }] } }),
     ],
   };
@@ -54,7 +56,8 @@ t.test('only the running pods and the selecting Services of a namespace are its 
     ['10.96.9.9', 'cluster', 'an unused Service address'],
     ['192.0.2.11', 'machine', 'a node'],
     ['198.51.100.7', 'machine', 'a load balancer'],
-    ['203.0.113.9', 'outside', 'an outside host, whoever names it as an external IP'],
+    ['203.0.113.5', 'machine', 'an external IP that an administrator has allowed'],
+    ['203.0.113.9', 'outside', 'an outside host that a Service names as an external IP without that'],
   ] as const;
   for (const [address, holder, what] of cases) t.equal(addressHolder(address, 'tenant', cluster), holder, what);
   t.equal(addressHolder('10.244.0.2', undefined, cluster), 'cluster', 'nothing is owned without a namespace');

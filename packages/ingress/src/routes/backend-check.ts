@@ -5,10 +5,13 @@ import {
   type Pod,
   type Service,
   addressHolder,
+  configMaps,
   enforcedLevel,
+  externalIpAllowList,
   heldAddresses,
   namespaces,
   nodes,
+  parseAllowList,
   pods,
   serviceAddresses,
   serviceCidrs,
@@ -44,6 +47,11 @@ export function createBackendChecks({ client, services, network, ...common }: Ba
     nodes: createInformer(client, nodes, { ...common, transform: trimNode }),
     pods: createInformer(client, pods, { ...common, transform: trimPod, indexers: { [byAddress]: heldAddresses } }),
     ranges: createInformer(client, serviceCidrs, common),
+    allowLists: createInformer(client, configMaps, {
+      ...common,
+      namespace: externalIpAllowList.namespace,
+      fieldSelector: `metadata.name=${externalIpAllowList.name}`,
+    }),
   };
   /** The API servers keep their range of services in the object `kubernetes`. */
   const isOnLoopback = (): boolean => {
@@ -66,6 +74,7 @@ export function createBackendChecks({ client, services, network, ...common }: Ba
           services: services.byIndex(byAddress, address),
           nodes: informers.nodes.list(),
           ranges: informers.ranges.list().flatMap(({ spec }) => spec?.cidrs ?? []),
+          allowList: parseAllowList(informers.allowLists.list()[0]),
         });
         const isLocal = known === 'outside' && trust === 'tenant' && (await isOwnAddress(address, network));
         return targetRefusal(address, { holder: isLocal ? 'machine' : known, trust, onLoopback: isOnLoopback() });

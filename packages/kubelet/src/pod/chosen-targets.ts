@@ -2,7 +2,18 @@
  * Applies the rule of `targetRefusal` to the targets that a pod's author chooses for the kubelet: the `host` of a probe or hook, and
  * registries. The rule holds in namespaces that enforce a Pod Security level. Elsewhere a pod could use the machine's network itself.
  */
-import { type Node, type Pod, type Service, addressHolder, enforcedLevel, namespaces, nodes } from '@flotilla/api';
+import {
+  type Node,
+  type Pod,
+  type Service,
+  addressHolder,
+  configMaps,
+  enforcedLevel,
+  externalIpAllowList,
+  namespaces,
+  nodes,
+  parseAllowList,
+} from '@flotilla/api';
 import { type ApiClient, isNotFound } from '@flotilla/api-client';
 import { type Clock, type TargetCheck, isOwnAddress, targetRefusal } from '@flotilla/base';
 import { isStatic } from './pod-source.ts';
@@ -32,7 +43,6 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
   const { client, services, podCidrs, clock } = options;
   /** By the pod object, which is replaced whenever the pod changes. */
   const levels = new WeakMap<Pod, { readonly isEnforced: boolean; readonly atMs: number }>();
-  let listed: { readonly nodes: Promise<readonly Node[]>; readonly atMs: number } | undefined;
 
   const isTenant = async (pod: Pod, signal: AbortSignal): Promise<boolean> => {
     if (isStatic(pod)) return false;
@@ -50,26 +60,25 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
     }
   };
 
-  /** Keeps the last list while the API server is away. A node that may not list the others knows only itself. */
-  const listNodes = (): Promise<readonly Node[]> => {
-    if (listed && clock.monotonicMs() - listed.atMs < keepMs) return listed.nodes;
-    const last = listed?.nodes;
-    const list = client
-      .resource(nodes)
-      .list({ resourceVersion: '0' })
-      .then(
-        ({ items }) => items,
-        () => last ?? [options.currentNode()].filter((node) => node !== undefined),
-      );
-    listed = { nodes: list, atMs: clock.monotonicMs() };
-    return list;
-  };
+  // A node that may not list the others knows only itself. A local cluster has no allow list.
+  const listNodes = cachedRead(clock, {
+    read: async () => (await client.resource(nodes).list({ resourceVersion: '0' })).items,
+    fallback: (): readonly Node[] => [options.currentNode()].filter((node) => node !== undefined),
+  });
+  const readAllowList = cachedRead(clock, {
+    read: async () => parseAllowList(await client.resource(configMaps).get(externalIpAllowList)),
+    fallback: () => parseAllowList(undefined),
+  });
 
   const checkFor =
     (namespace: string | undefined): TargetCheck =>
     async (address) => {
       const cluster = { pods: options.pods(), services: await services.listSynced(), nodes: await listNodes() };
-      const known = addressHolder(address, namespace, { ...cluster, ranges: podCidrs });
+      const known = addressHolder(address, namespace, {
+        ...cluster,
+        ranges: podCidrs,
+        allowList: await readAllowList(),
+      });
       const holder = known === 'outside' && (await isOwnAddress(address)) ? 'machine' : known;
       return targetRefusal(address, { holder, trust: 'tenant' });
     };
@@ -82,5 +91,16 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
       const needsCheck = pod.spec.hostNetwork !== true && (await isTenant(pod, signal));
       return needsCheck ? checkFor(pod.metadata.namespace) : undefined;
     },
+  };
+}
+
+/** Returns a function that reads at most once in `keepMs`. If a read fails, it returns the last result, or else the fallback. */
+function cachedRead<T>(clock: Clock, { read, fallback }: { read(): Promise<T>; fallback(): T }): () => Promise<T> {
+  let latest: { readonly result: Promise<T>; readonly atMs: number } | undefined;
+  return () => {
+    if (latest && clock.monotonicMs() - latest.atMs < keepMs) return latest.result;
+    const last = latest?.result;
+    latest = { result: read().catch(() => last ?? fallback()), atMs: clock.monotonicMs() };
+    return latest.result;
   };
 }
