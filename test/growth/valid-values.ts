@@ -198,6 +198,20 @@ export const items: readonly (readonly [field: RegExp, row: Row])[] = [
   [/\.volumeLifecycleModes$/u, () => 'Persistent'],
   [/^(?:Non)?ResourcePolicyRule\.verbs$/u, () => 'get'],
   [/^PolicyRulesWithSubjects\.subjects$/u, (i) => ({ kind: 'User', user: named(i) })],
+  // The structs of the add-ons' kinds have no names.
+  [/^\.mounts$/u, (i) => ({ type: 'volume', target: `/v${i}`, ...(i % 2 === 0 && { source: `v${i}` }) })],
+  [/^\.files$/u, (i) => ({ kind: 'ConfigMap', name: 'v0', key: `k${i}`, target: `/file/v${i}` })],
+  [/^\.(?:networks|recommenders)$/u, named],
+  [/^\.extraHosts$/u, (i) => ({ ...named(i), address: address(i) })],
+  [/^\.ports$/u, (i) => ({ target: port(i), ...(i % 2 === 0 && { published: port(i) }) })],
+  [/^\.dependsOn$/u, (i) => ({ service: `v${i}`, condition: 'started', optional: true })],
+  [/^\.containerPolicies$/u, (i) => ({ containerName: `c${i}` })],
+  [/^\.containerRecommendations$/u, (i) => ({ containerName: `c${i}`, target: { cpu: '1' } })],
+  [/^\.taints$/u, (i) => ({ key: `k${i}`, effect: 'NoSchedule' })],
+  [/^\.feeds$/u, (i) => ({ apiVersion: 'v1', kind: 'ConfigMap', namespace: 'default', ...named(i) })],
+  [/^\.subscribers$/u, () => ({ clusterAffinity: {} })],
+  [/^\.matchExpressions$/u, requirement],
+  [/^\.overrides$/u, (i) => ({ type: 'MergePatch', value: `{"data":{"k${i}":"v"}}` })],
   [/^JSONSchemaProps\.properties$/u, () => ({ type: 'string' })],
   [/\.(?:admission|conversion)ReviewVersions$|\.storedVersions$/u, (i) => `v${i + 1}`],
 ];
@@ -229,6 +243,7 @@ export const besides: readonly (readonly [field: RegExp, others: Readonly<Record
   [/^ResourceSliceSpec\.nodeSelector$/u, { nodeName: null }],
   [/^ResourceSliceSpec\.sharedCounters$/u, { devices: null }],
   [/^DeviceAttribute\./u, { string: null }],
+  [/^\.retention$/u, { retention: { containerId: 'c', volumesId: 'v' } }],
 ];
 
 /**
