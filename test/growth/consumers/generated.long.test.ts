@@ -3,10 +3,11 @@
  * map of those kinds is grown, so a new watch or a new field is covered without a change here.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
+import { memoized } from '@flotilla/base';
 import { sampled } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { admitObject, growObject } from '../grow-object.ts';
-import { type GeneratedShape, generateShapes, largestValidSize } from '../shapes.ts';
+import { type GeneratedShape, generateShapes } from '../shapes.ts';
 import { type Consumer, type Scenario, findExcessWork, probeConsumer, stopConsumers, withUid } from './bench.ts';
 import { capacity, compose, controllers, multicluster, scheduler } from './control-plane.ts';
 import { baseOf } from './neighbors.ts';
@@ -16,19 +17,16 @@ const consumers = [scheduler, controllers, kubelet, proxy, dns, ingress, capacit
 t.teardown(stopConsumers);
 
 const largeSize = 1600;
-/** A collection that may not have this many items can't cost much. */
-const smallestLargeSize = 100;
 
 /**
- * Returns shapes in which every collection of the kind grows: with its siblings if it can, and else alone. The collections of a pod also
- * grow one by one, because a kubelet does not start a pod that has thousands of containers or volumes.
+ * Every collection grows alone. The shapes with several large collections cost much more, and are left out where they repeat others: for
+ * init and ephemeral containers, and deep inside a pod template, which components copy but don't interpret.
  */
-function chooseShapes(kind: Kind, base: object): readonly GeneratedShape[] {
-  const all = generateShapes(kind, { base }).filter(({ layout }) => layout !== 'together');
-  if (kind.kind === 'Pod') return all;
-  const families = all.filter(({ layout }) => layout === 'siblings');
-  const covered = new Set(families.flatMap(({ parts }) => parts.map(({ path }) => path)));
-  return [...families, ...all.filter(({ layout, collection }) => layout === 'alone' && !covered.has(collection.path))];
+function isChosen({ layout, collection: { path } }: GeneratedShape, kind: Kind): boolean {
+  if (layout === 'alone' || layout === 'together') return layout === 'alone';
+  if (/(?:init|ephemeral)Container/u.test(path)) return false;
+  if (kind.kind === 'Pod') return true;
+  return layout === 'siblings' && !/template\.spec\.(?!\w+$|containers\[\]\.\w+$)/u.test(path);
 }
 
 interface Subject {
@@ -62,16 +60,15 @@ for (const [name, subject] of sampled(ordered, 6)) {
   await t.test(`the work on a ${name} grows linearly with each of its lists and maps`, async (t) => {
     const base = baseOf(subject.kind, subject);
     t.same(admitObject(subject.kind, base as KubeObject).errors, [], 'the small object is valid');
-    for (const shape of sampled(chooseShapes(subject.kind, base), 12)) {
-      const validSize = largestValidSize(shape, largeSize, base);
-      if (validSize < smallestLargeSize) continue;
-      const scenarios = new Map<number, Scenario>();
-      const scenarioAt = (size: number): Scenario => {
-        const scenario =
-          scenarios.get(size) ?? withTwin(admitObject(subject.kind, growObject(shape, size, base)).object);
-        scenarios.set(size, scenario);
-        return scenario;
-      };
+    const shapes = generateShapes(subject.kind, { base }).filter((shape) => isChosen(shape, subject.kind));
+    for (const shape of sampled(shapes, 12)) {
+      const admit = memoized(8, (size: number) => admitObject(subject.kind, growObject(shape, size, base)));
+      const validSize = [1, 2, 4, 8, 16]
+        .map((divisor) => largeSize / divisor)
+        .find((size) => admit(size).errors.length === 0);
+      // A collection that may not have 100 items can't cost much.
+      if (validSize === undefined) continue;
+      const scenarioAt = (size: number): Scenario => withTwin(admit(size).object);
       const sizes = { size: Math.floor(validSize / 8), maxSize: validSize < largeSize ? validSize : 8 * largeSize };
       for (const consumer of subject.consumers) {
         t.equal(await findExcessWork(consumer, scenarioAt, sizes), undefined, `${consumer.name}: ${shape.name}`);
