@@ -75,7 +75,7 @@ const valueCases: readonly ValueCase[] = [
     controllers,
     (isExtreme) => {
       const count = isExtreme ? 100_000 : 1;
-      const containers = many(1000, (i) => ({ name: `c${i}`, image: container.image }));
+      const containers = many(500, (i) => ({ name: `c${i}`, image: container.image }));
       return one(indexedJob({ completions: count, parallelism: count }, { containers }));
     },
   ],

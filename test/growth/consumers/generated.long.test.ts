@@ -56,12 +56,12 @@ for (const consumer of consumers) {
 // Tenants write namespaced kinds, so those come first.
 const ordered = [...subjects].sort(([, a], [, b]) => Number(b.kind.namespaced) - Number(a.kind.namespaced));
 
-for (const [name, subject] of sampled(ordered, 6)) {
+for (const [name, subject] of sampled(ordered, 8)) {
   await t.test(`the work on a ${name} grows linearly with each of its lists and maps`, async (t) => {
     const base = baseOf(subject.kind, subject);
     t.same(admitObject(subject.kind, base as KubeObject).errors, [], 'the small object is valid');
     const shapes = generateShapes(subject.kind, { base }).filter((shape) => isChosen(shape, subject.kind));
-    for (const shape of sampled(shapes, 12)) {
+    for (const shape of sampled(shapes, 24)) {
       const admit = memoized(8, (size: number) => admitObject(subject.kind, growObject(shape, size, base)));
       const validSize = [1, 2, 4, 8, 16]
         .map((divisor) => largeSize / divisor)
