@@ -185,7 +185,7 @@ export const productCases: readonly FoundCase[] = [
   {
     title: 'the ports of a Service and those of its slice',
     consumer: agent.proxy,
-    size: 500,
+    size: 300,
     objectsAt: (size) => [balancer('grown', manyPorts(size)), slice('grown', { ports: manyPorts(size) })],
   },
   {

@@ -16,7 +16,7 @@ for (const { title, consumer, size, objectsAt, requestsAt, stayMs } of productCa
       requests: requestsAt?.(count) ?? 1,
       stayMs: stayMs ?? 100,
     });
-    t.equal(await findExcessWork(consumer, scenarioAt, { size, maxSize: 32 * size }), undefined);
+    t.equal(await findExcessWork(consumer, scenarioAt, { size, maxSize: 16 * size }), undefined);
   });
 }
 

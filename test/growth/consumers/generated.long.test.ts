@@ -61,7 +61,7 @@ for (const [name, subject] of sampled(ordered, 8)) {
     const base = baseOf(subject.kind, subject);
     t.same(admitObject(subject.kind, base as KubeObject).errors, [], 'the small object is valid');
     const shapes = generateShapes(subject.kind, { base }).filter((shape) => isChosen(shape, subject.kind));
-    for (const shape of sampled(shapes, 24)) {
+    for (const shape of sampled(shapes, 32)) {
       const admit = memoized(8, (size: number) => admitObject(subject.kind, growObject(shape, size, base)));
       const validSize = [1, 2, 4, 8, 16]
         .map((divisor) => largeSize / divisor)
