@@ -59,6 +59,16 @@ spec:
     matchExpressions:
       - { scopeName: PriorityClass, operator: In, values: [system-node-critical, system-cluster-critical] }
 ---
+# The scheduler compares affinity terms that name other namespaces with every new pod of the cluster.
+apiVersion: v1
+kind: ResourceQuota
+metadata: { name: no-cross-namespace-affinity, namespace: team }
+spec:
+  hard: { pods: 0 }
+  scopeSelector:
+    matchExpressions:
+      - { scopeName: CrossNamespacePodAffinity, operator: Exists }
+---
 # A container that names no limits gets these.
 apiVersion: v1
 kind: LimitRange

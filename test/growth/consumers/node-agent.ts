@@ -26,7 +26,14 @@ import { startIngress } from '@flotilla/ingress';
 import { startKubelet } from '@flotilla/kubelet';
 import { openMemoryRuntime } from '@flotilla/kubelet/test/support/memory-runtime';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
-import { TableContent, healthChecks, serviceRuleset, serviceTable } from '@flotilla/proxy';
+import {
+  TableContent,
+  compilePolicies,
+  healthChecks,
+  policyRuleset,
+  serviceRuleset,
+  serviceTable,
+} from '@flotilla/proxy';
 import type { Consumer } from './bench.ts';
 import { nodeAddress, nodeName } from './neighbors.ts';
 
@@ -77,8 +84,10 @@ export const proxy: Consumer = {
     const informers = createInformerFactory(client, { clock });
     const table = new TableContent('ip services');
     const nodePortAddresses = [nodeAddress];
-    let written = '';
-    const sync = (): void => {
+    let [hasServiceRules, hasPolicyRules] = [false, false];
+    let crash: (error: unknown) => void = () => undefined;
+    const crashed = new Promise<void>((_, reject) => (crash = reject));
+    const syncServices = (): void => {
       const input = {
         services: informers.informer(services).list(),
         slices: informers.informer(endpointSlices).list(),
@@ -93,17 +102,36 @@ export const proxy: Consumer = {
         nodeLoadBalancers: true,
       });
       const commands = table.replace(serviceRuleset(routes, { family: 'IPv4', clusterRanges: [podCidr] }));
-      written += commands.map(({ text }) => text).join('\n');
+      hasServiceRules ||= commands.some(({ text }) => text.includes('10.244.0.2 . 80'));
+    };
+    const policyTable = new TableContent('ip policies');
+    const syncPolicies = async (): Promise<void> => {
+      const compiled = await compilePolicies({
+        policies: informers.informer(networkPolicies).list(),
+        namespaces: informers.informer(namespaces).list(),
+        pods: informers.informer(pods).list(),
+        nodeName,
+        family: 'IPv4',
+      });
+      hasPolicyRules ||=
+        policyTable.replace(policyRuleset(compiled, [podCidr])).length > 0 && compiled.byNamespace.size > 0;
     };
     let pending: NodeJS.Immediate | undefined;
     const schedule = (): void => {
       clearImmediate(pending);
-      pending = setImmediate(sync);
+      pending = setImmediate(() => {
+        syncServices();
+        syncPolicies().catch(crash);
+      });
     };
     for (const kind of [services, endpointSlices, pods, nodes, namespaces, networkPolicies])
       informers.informer<KubeObject>(kind).onChange({ added: schedule, updated: schedule, deleted: schedule });
     informers.start(group);
-    return { stopped: group.stopped, close: () => group.close(), works: () => written.includes('10.244.0.2 . 80') };
+    return {
+      stopped: Promise.race([group.stopped, crashed]),
+      close: () => group.close(),
+      works: () => hasServiceRules && hasPolicyRules,
+    };
   },
 };
 
