@@ -1,4 +1,4 @@
-/** Where a machine may connect on behalf of a namespace. */
+/** The addresses to which a machine may connect on behalf of a namespace. */
 import t from 'tap';
 import {
   type AddressHolder,

@@ -1,4 +1,4 @@
-/** What one namespace can do to another through the controller: take its hosts, or reach its pods. */
+/** One namespace can neither take another's hosts nor reach its pods through the controller. */
 import { once } from 'node:events';
 import { type IncomingMessage, createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';

@@ -127,7 +127,7 @@ export async function createNeighbors(): Promise<readonly Sent[]> {
   ];
 }
 
-/** What the kinds of the add-ons need to be valid. */
+/** The fields that the kinds of the add-ons need to be valid. */
 const customFields: Readonly<Record<string, object>> = {
   VerticalPodAutoscaler: verticalAutoscaler,
   Subscription: subscription,

@@ -1,4 +1,4 @@
-/** What an address leads to, as seen from one namespace. */
+/** The holder of an address, as seen from one namespace. */
 import t from 'tap';
 import { type Node, type Pod, type Service, addressHolder, parseAllowList } from '@flotilla/api';
 

@@ -205,7 +205,7 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
   };
 }
 
-/** Where flows are distinguished by user, one whose answers stay unread gets only half of the level's bytes. */
+/** A user whose answers stay unread gets only half of the level's bytes, if the flows are distinguished by user. */
 function mayHold(level: PriorityLevel, { schema }: Flow, owner: string, bytes: number): boolean {
   const fits = (held: number, maxBytes: number): boolean => held === 0 || held + bytes <= maxBytes;
   const isByUser = schema.spec.distinguisherMethod?.type === 'ByUser';

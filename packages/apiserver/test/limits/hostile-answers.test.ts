@@ -1,4 +1,4 @@
-/** What the API server reads from webhooks, aggregated API servers, kubelets and proxied pods. */
+/** The API server limits what it reads from webhooks, aggregated API servers, kubelets and proxied pods. */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';

@@ -1,4 +1,4 @@
-/** What keeps a large write from holding the thread, or from getting a huge answer. `test/growth/` measures how the cost grows. */
+/** A large write neither holds the thread nor gets a huge answer. `test/growth/` measures how the cost grows. */
 import { type KubeObject, type WriteRequest, configMaps, networkPolicies, objectWrite, pods } from '@flotilla/api';
 import { systemClock, systemRandomness } from '@flotilla/base';
 import t from 'tap';

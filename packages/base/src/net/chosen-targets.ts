@@ -15,7 +15,7 @@ import { type Dial, type NetworkAccess, ownNetwork } from './dial.ts';
 import { ipFamilyOf, ipNumber, ipText, shortIpv6 } from './ip-range.ts';
 import { isForbiddenTarget, isLoopbackAddress } from './special-addresses.ts';
 
-/** What an address leads to, as seen from one namespace. */
+/** The holder of an address, as seen from one namespace. */
 export type AddressHolder =
   /** A pod or Service of that namespace. */
   | 'namespace'

@@ -41,7 +41,7 @@ const keepMs = 10_000;
 
 export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
   const { client, services, podCidrs, clock } = options;
-  /** By the pod object, which is replaced whenever the pod changes. */
+  /** The key is the pod object, which is replaced whenever the pod changes. */
   const levels = new WeakMap<Pod, { readonly isEnforced: boolean; readonly atMs: number }>();
 
   const isTenant = async (pod: Pod, signal: AbortSignal): Promise<boolean> => {

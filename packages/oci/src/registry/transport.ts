@@ -70,7 +70,7 @@ const transientStatuses = [408, 429, 500, 502, 503, 504];
 /** A host that timed out is not asked again for this long, so that a hundred pods do not each wait for it. */
 const silentMs = 30_000;
 
-/** Where a connection may go: anywhere, anywhere but to loopback and link-local addresses, or where a check allows. */
+/** The addresses that a connection may go to: all, all but loopback and link-local ones, or those that a check allows. */
 type Reach = 'any' | 'remote' | TargetCheck;
 
 const reachHeader = 'flotilla-reach';
