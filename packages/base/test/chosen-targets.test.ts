@@ -1,4 +1,7 @@
 /** The addresses to which a machine may connect on behalf of a namespace. */
+import dns from 'node:dns/promises';
+import { syncBuiltinESMExports } from 'node:module';
+import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import {
   type AddressHolder,
@@ -56,4 +59,36 @@ t.test('a name is dialed at the address that was checked, so a second lookup can
 
 t.test("the machine's own addresses are told from others", async (t) => {
   t.same(await Promise.all(['127.0.0.9', '203.0.113.9'].map((address) => isOwnAddress(address))), [true, false]);
+});
+
+t.test("a namespace's slow names occupy one of Node's threads for lookups, and delay nobody else", async (t) => {
+  const [original, started] = [dns.lookup, [] as string[]];
+  let answerSlowNames = (): void => {};
+  const slowAnswer = new Promise<void>((resolve) => (answerSlowNames = resolve));
+  const replaceLookup = (lookup: unknown): void => {
+    Object.assign(dns, { lookup });
+    syncBuiltinESMExports();
+  };
+  replaceLookup(async (host: string) => {
+    started.push(host);
+    if (host.startsWith('slow')) await slowAnswer;
+    if (host === 'slow-0') throw new Error('timed out');
+    return [{ address: '203.0.113.9', family: 4 }];
+  });
+  t.teardown(() => replaceLookup(original));
+  const checkFor = (namespace: string) => Object.assign(() => Promise.resolve(undefined), { namespace });
+
+  const slowNames = Array.from({ length: 200 }, (_, index) => `slow-${index % 100}`);
+  const slow = Promise.allSettled(slowNames.map((host) => allowedAddresses(host, checkFor('attacker'))));
+  await allowedAddresses('quick', checkFor('victim'));
+  await allowedAddresses('203.0.113.9', checkFor('attacker'));
+  await setImmediate();
+  t.same(started, ['slow-0', 'quick', '203.0.113.9']);
+  await t.rejects(checkName('another', checkFor('attacker')), { code: 'LOOKUPS_BUSY' }, 'no name passes unchecked');
+
+  answerSlowNames();
+  const failed = (await slow).filter(({ status }) => status === 'rejected');
+  t.equal(failed.length, 2, 'a failed lookup fails only its own callers');
+  t.equal(started.length, 102, 'callers share the lookup of a name');
+  await t.resolves(checkName('another', checkFor('attacker')));
 });

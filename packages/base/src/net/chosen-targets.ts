@@ -13,6 +13,7 @@ import { networkInterfaces } from 'node:os';
 import { OperatingError } from '../errors.ts';
 import { type Dial, type NetworkAccess, ownNetwork } from './dial.ts';
 import { ipFamilyOf, ipNumber, ipText, shortIpv6 } from './ip-range.ts';
+import { createLookupQueue } from './lookup-queue.ts';
 import { isForbiddenTarget, isLoopbackAddress } from './special-addresses.ts';
 
 /** The holder of an address, as seen from one namespace. */
@@ -53,15 +54,21 @@ export function targetRefusal(address: string, { holder, trust, onLoopback = fal
   return undefined;
 }
 
-/** Resolves to the result of `targetRefusal` for an IP address in canonical form. */
-export type TargetCheck = (address: string) => Promise<string | undefined>;
+export interface TargetCheck {
+  /** Resolves to the result of `targetRefusal` for an IP address in canonical form. */
+  (address: string): Promise<string | undefined>;
+  /** The namespace that chose the target. Its names are resolved one at a time. All checks without a namespace share one queue. */
+  readonly namespace?: string | undefined;
+}
+
+const lookupInTurn = createLookupQueue((host) => lookup(host, { all: true }));
 
 /**
  * Resolves a name or an address, and returns those of its addresses that pass the check, with IPv4 first.
- * @throws OperatingError `ADDRESS_FORBIDDEN` if none passes, and Node's errors of lookups
+ * @throws OperatingError `ADDRESS_FORBIDDEN` if none passes, `LOOKUPS_BUSY`, and Node's errors of lookups
  */
 export async function allowedAddresses(host: string, check: TargetCheck): Promise<readonly LookupAddress[]> {
-  const addresses = (await lookup(host, { all: true })).map(({ address }) => canonicalAddress(address));
+  const addresses = (await lookupInTurn(host, check.namespace ?? '')).map(({ address }) => canonicalAddress(address));
   const refusals = await Promise.all(addresses.map(check));
   const allowed = addresses.filter((_, index) => refusals[index] === undefined);
   if (allowed.length === 0) throw new OperatingError('ADDRESS_FORBIDDEN', refusals[0] ?? `${host} has no address`);
@@ -78,10 +85,12 @@ export function checkedDial(dial: Dial, check: TargetCheck): Dial {
 
 /**
  * For a name that another program will resolve and dial, such as an HTTP proxy. A name that does not resolve here passes.
- * @throws OperatingError `ADDRESS_FORBIDDEN` if any of its addresses fails the check
+ * @throws OperatingError `ADDRESS_FORBIDDEN` if any of its addresses fails the check, or `LOOKUPS_BUSY`
  */
 export async function checkName(host: string, check: TargetCheck): Promise<void> {
-  const [found] = await Promise.allSettled([lookup(host, { all: true })]);
+  const [found] = await Promise.allSettled([lookupInTurn(host, check.namespace ?? '')]);
+  // A full queue says nothing about the name, and must not let it pass.
+  if (found.status === 'rejected' && found.reason instanceof OperatingError) throw found.reason;
   for (const { address } of found.status === 'fulfilled' ? found.value : []) {
     const refusal = await check(canonicalAddress(address));
     if (refusal !== undefined) throw new OperatingError('ADDRESS_FORBIDDEN', refusal);

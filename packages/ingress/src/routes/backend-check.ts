@@ -68,7 +68,7 @@ export function createBackendChecks({ client, services, network, ...common }: Ba
       return isEndpoint ? 'administrator' : 'privileged';
     },
     checkFor(namespace: string, trust: TargetTrust): TargetCheck {
-      return async (address) => {
+      const check: TargetCheck = async (address) => {
         const known = addressHolder(address, namespace, {
           pods: informers.pods.byIndex(byAddress, address),
           services: services.byIndex(byAddress, address),
@@ -79,6 +79,7 @@ export function createBackendChecks({ client, services, network, ...common }: Ba
         const isLocal = known === 'outside' && trust === 'tenant' && (await isOwnAddress(address, network));
         return targetRefusal(address, { holder: isLocal ? 'machine' : known, trust, onLoopback: isOnLoopback() });
       };
+      return Object.assign(check, { namespace });
     },
   };
 }

@@ -89,7 +89,8 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
     forPulls: async (pod, signal) => ((await isTenant(pod, signal)) ? pullCheck : undefined),
     async forProbes(pod, signal) {
       const needsCheck = pod.spec.hostNetwork !== true && (await isTenant(pod, signal));
-      return needsCheck ? checkFor(pod.metadata.namespace) : undefined;
+      const { namespace } = pod.metadata;
+      return needsCheck ? Object.assign(checkFor(namespace), { namespace }) : undefined;
     },
   };
 }
