@@ -105,6 +105,8 @@ export interface KubeletOptions {
   readonly imageFallback?: boolean;
   /** Containers that name no seccomp profile get `RuntimeDefault`, otherwise `Unconfined`. Default: true. */
   readonly seccompDefault?: boolean;
+  /** Pods with a network of their own start only once this file exists. Default: they do not wait. */
+  readonly policiesLoadedFile?: string | undefined;
   /** Returns the servers of the cluster's shared images, with the current credential. Default: no image is shared. */
   readonly imageServers?: (() => Promise<ImageServers>) | undefined;
   readonly imageGc?: ImageGcLimits;
@@ -270,6 +272,7 @@ function managePods(
     staticPodPath,
     imageFallback,
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
+    policiesLoadedFile: options.policiesLoadedFile,
     sharedImages: options.imageServers && createSharedImages(client, options.imageServers),
     admission: createPodAdmission({ ...admitting, client, pods: () => pods.list() }),
     csi,

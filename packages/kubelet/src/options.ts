@@ -97,6 +97,11 @@ export const kubeletOptions = {
     placeholder: 'PORT,…',
     help: 'Ports of this machine that only nodes and pods may use, with --pod-routes',
   },
+  'policies-loaded-file': {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: 'Start pods with their own network only once the proxy has created this file (default: do not wait)',
+  },
   'volume-directory': {
     kind: 'string',
     placeholder: 'DIRECTORY',

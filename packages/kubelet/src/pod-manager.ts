@@ -13,6 +13,7 @@ import type { NodeDns } from './container/config/dns-config.ts';
 import { createRuntimeConfigs } from './container/config/runtime-configs.ts';
 import { createServiceCache } from './container/config/service-variables.ts';
 import { containerStarter, sandboxStarter } from './container/container-starter.ts';
+import { createPolicyGate } from './container/policy-gate.ts';
 import { createContainerStops, type ContainerStops } from './container/container-stops.ts';
 import { withHostPrograms } from './container/host-programs.ts';
 import { createImagePuller } from './container/image-pull.ts';
@@ -58,6 +59,7 @@ export interface PodManagerOptions {
   readonly staticPodPath: string | undefined;
   readonly imageFallback: boolean;
   readonly seccompDefault: boolean;
+  readonly policiesLoadedFile: string | undefined;
   readonly sharedImages: SharedImages | undefined;
   readonly admission: PodAdmission;
   readonly csi: NodeCsi;
@@ -110,7 +112,8 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const cleanup = createPodCleanup({ runtime, directories, csi, keptLayers, logsDirectory });
   const targets = createTargetChecks({ ...options, services, pods: (): readonly Pod[] => dispatcher.list() });
   const runHook = hookRunner({ runtime, dial, targets, clock });
-  const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent });
+  const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
+  const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent, awaitPolicies });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
   // The Services are synced by now: the container's environment has waited for them.
   const clashesOf = (pod: Pod, container: Container): readonly string[] =>

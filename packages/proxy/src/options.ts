@@ -28,6 +28,11 @@ export const proxyOptions = {
     default: false,
     help: 'Serve only the externalIPs that the ConfigMap kube-system/flotilla-external-ips allows',
   },
+  'policies-loaded-file': {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: 'Create this file once the NetworkPolicies are loaded, for the kubelet to wait for (default: none)',
+  },
   'cluster-only': {
     kind: 'boolean',
     default: false,

@@ -67,6 +67,8 @@ export interface ProxyOptions {
   readonly localDns?: string | undefined;
   /** Called with the reason while the proxy's nftables rules can't be written or repaired, and with undefined afterwards. */
   readonly onRulesProblem?: ((problem: string | undefined) => void) | undefined;
+  /** Called once, after the first attempt to bring the kernel's rules in line with the NetworkPolicies. */
+  readonly onPoliciesLoaded?: (() => void) | undefined;
   /** Takes the proxy's metrics. Default: none are recorded. */
   readonly metrics?: Metrics | undefined;
   readonly logger: Logger;
@@ -245,7 +247,8 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     informer.start(group);
   }
   suspects?.onChange(schedule);
-  if (!isOutside) keepPolicies(group, { ...common, nodeName, client, events, families, keeper, problem });
+  const onLoaded = options.onPoliciesLoaded;
+  if (!isOutside) keepPolicies(group, { ...common, nodeName, client, events, families, keeper, problem, onLoaded });
   const synced = Promise.all(all.map((informer) => informer.waitForSync(group.signal))).then(converge);
   // If the proxy closes early, a caller that does not await `synced` must not get an unhandled rejection.
   markHandled(synced);

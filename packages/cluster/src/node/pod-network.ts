@@ -5,7 +5,7 @@ import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-c
 import { type Dial, OperatingError, sleep, systemClock } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
 import { answersProbe, cniConfigFile, probeNamespace, removeMachineNetwork } from '@flotilla/network';
-import { cniDirectory, dataPlanePorts } from './requirements.ts';
+import { cniDirectory, dataPlanePorts, policiesLoadedFile } from './requirements.ts';
 
 export interface PodNetworkCheck {
   /** Path of the node's kubeconfig. */
@@ -88,5 +88,5 @@ function blocked(nodeName: string, silent: readonly Node[]): OperatingError {
 /** Removes all that the node added to the machine's network. Call it after the agent and the pods have ended. Idempotent. */
 export async function cleanNodeNetwork(): Promise<void> {
   await removeMachineNetwork(cniDirectory);
-  rmSync(nodeVolumesPath, { force: true });
+  for (const file of [nodeVolumesPath, policiesLoadedFile]) rmSync(file, { force: true });
 }

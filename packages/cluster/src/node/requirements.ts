@@ -46,3 +46,6 @@ export function cniPluginsProblem(): string | undefined {
 export const ingressUser = 'flotilla:ingress-controller';
 /** The LoadBalancer Service in front of the ingress controllers. */
 export const ingressService = { namespace: 'kube-system', name: 'flotilla-ingress' };
+
+/** The proxy creates this file, and the kubelet starts no pod before. A reboot removes it together with the kernel's rules. */
+export const policiesLoadedFile = '/run/flotilla/policies-loaded';

@@ -6,7 +6,7 @@ import type { dns } from '../components/worker/dns.ts';
 import type { ingress } from '../components/worker/ingress.ts';
 import type { kubelet } from '../components/worker/kubelet.ts';
 import type { proxy } from '../components/worker/proxy.ts';
-import { dataPlanePorts, ingressService, ingressUser, nodePorts } from '../node/requirements.ts';
+import { dataPlanePorts, ingressService, ingressUser, nodePorts, policiesLoadedFile } from '../node/requirements.ts';
 import type { ClusterSpec } from '../spec.ts';
 import {
   type Identity,
@@ -33,6 +33,7 @@ export function hostKubeletOptions({ spec: { runtime, network }, state }: PlanIn
     ...(network.podCidr !== undefined && { 'cluster-cidr': [network.podCidr] }),
     // The DNS server would be an open resolver on a machine with a public address.
     'private-ports': [String(dataPlanePorts.dns)],
+    'policies-loaded-file': policiesLoadedFile,
     'volume-directory': state.volumes,
     'csi-dir': hostCsiDirectory,
     'image-servers': state.apiServers,
@@ -46,6 +47,7 @@ export function hostProxyOptions({ machine }: PlanInput): OptionsOf<typeof proxy
     'probe-nodes': true,
     'local-dns': machine.address,
     'external-ip-allow-list': true,
+    'policies-loaded-file': policiesLoadedFile,
     'reserved-node-ports': reservedPorts(machine, machine.server ? 'server' : 'worker'),
   };
 }

@@ -23,14 +23,18 @@ export interface SandboxStarterOptions {
   readonly client: ApiClient;
   readonly configs: RuntimeConfigs;
   readonly recordEvent: RecordPodEvent;
+  /** Resolves once the NetworkPolicies that may apply to the pod are in force. */
+  readonly awaitPolicies: (pod: Pod, signal: AbortSignal) => Promise<void>;
 }
 
-export function sandboxStarter({ runtime, client, configs, recordEvent }: SandboxStarterOptions): StartSandbox {
+export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
+  const { runtime, client, configs, recordEvent, awaitPolicies } = options;
   const handlerOf = async ({ spec: { runtimeClassName: name } }: Pod, signal: AbortSignal): Promise<string> =>
     name === undefined ? '' : (await client.resource(runtimeClasses).get({ name }, { signal })).handler;
 
   return async (pod, attempt, signal) => {
     try {
+      await awaitPolicies(pod, signal);
       const config = configs.forSandbox(pod, attempt);
       const handler = await handlerOf(pod, signal);
       const { pod_sandbox_id: id } = await runtime.runPodSandbox({ config, runtime_handler: handler });

@@ -39,13 +39,15 @@ export interface PoliciesOptions {
   readonly keeper: TableKeeper;
   /** Why policies cannot be enforced here; undefined if they can. */
   readonly problem: string | undefined;
+  /** Called once, when there turns out to be no policy, or after the first attempt to write the rules for the node's pod ranges. */
+  readonly onLoaded: (() => void) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 export function keepPolicies(
   group: TaskGroup,
-  { nodeName, client, events, families, keeper, problem, clock, logger }: PoliciesOptions,
+  { nodeName, client, events, families, keeper, problem, onLoaded, clock, logger }: PoliciesOptions,
 ): void {
   const known = createInformer(client, networkPolicies, { clock, logger });
   const others = [
@@ -72,6 +74,11 @@ export function keepPolicies(
   let isFollowing = false;
   let isStale = false;
   let isSettling = false;
+  let isLoaded = false;
+  const reportLoaded = (): void => {
+    if (!isLoaded && !group.signal.aborted) onLoaded?.();
+    isLoaded = true;
+  };
 
   /** The last policy may have been deleted while no proxy ran. Its rules are then still in force. */
   const liftLeftOvers = async (): Promise<void> => {
@@ -88,6 +95,10 @@ export function keepPolicies(
     problem === undefined ? families.map((family) => ({ family, table: createSourceTable(family, keeper) })) : [];
   const checkingSources = Promise.all(sourceTables.map(({ table }) => table.apply([]))).catch((error: unknown) => {
     logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: messageOf(error) });
+  });
+  group.run('the start without NetworkPolicies', async () => {
+    await Promise.all([begun, checkingSources]);
+    if (!isFollowing) reportLoaded();
   });
   const onConntrackMissing = (): void => {
     const message = `on node ${nodeName} a pod can inherit the connections of a deleted pod whose address it gets: install the conntrack package`;
@@ -117,11 +128,13 @@ export function keepPolicies(
     await Promise.all(others.map((informer) => informer.waitForSync(group.signal)));
     while (isStale && !group.signal.aborted) {
       isStale = false;
+      const knowsPodRanges = ownNode.list().some(({ spec }) => spec.podCIDRs?.[0] !== undefined);
       await vacated.during(rewrite).catch(async (error: unknown) => {
         isStale = true;
         logger.warn('NetworkPolicies are not being enforced', { reason: messageOf(error) });
         await sleep(clock, retryMs, group.signal);
       });
+      if (knowsPodRanges) reportLoaded();
     }
     isSettling = false;
   };

@@ -143,6 +143,7 @@ export const kubelet: Daemon<typeof table> = {
         staticPodPath: flags['pod-manifest-path'],
         imageFallback: flags['image-fallback'],
         seccompDefault: flags['seccomp-default'],
+        policiesLoadedFile: flags['policies-loaded-file'],
         imageServers: imageServersOf(flags),
         imageGc,
         eviction,

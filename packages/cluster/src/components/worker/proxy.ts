@@ -1,4 +1,6 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { dirname } from 'node:path';
 import { type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { proxyModeOf, proxyOptions, startProxy } from '@flotilla/proxy';
 import { metricsPorts } from '../../spec.ts';
@@ -44,6 +46,7 @@ export const proxy: Daemon<typeof table> = {
           localDns: flags['local-dns'],
           suspects,
           onRulesProblem: report?.set,
+          onPoliciesLoaded: () => createMarker(flags['policies-loaded-file']),
           metrics,
           logger: log,
         }).catch((error: unknown) => endAfter(error, [() => report?.close()]));
@@ -54,3 +57,9 @@ export const proxy: Daemon<typeof table> = {
     );
   },
 };
+
+function createMarker(file: string | undefined): void {
+  if (file === undefined) return;
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, '');
+}

@@ -1,0 +1,26 @@
+/** After a boot the kernel has no rules, so a pod that started before the proxy had written them would escape its NetworkPolicies. */
+import { existsSync } from 'node:fs';
+import type { Pod } from '@flotilla/api';
+import { type Clock, OperatingError, sleep } from '@flotilla/base';
+
+const pollMs = 100;
+/** After this time the pod gets an event, and its start is tried again. */
+const patienceMs = 30_000;
+
+/**
+ * Returns a function that resolves once a pod's sandbox may start, and rejects with `POLICIES_NOT_LOADED` if that takes long.
+ * @param file the file that the proxy creates when it has loaded the policies; undefined if no pod shall wait
+ */
+export function createPolicyGate(file: string | undefined, clock: Clock) {
+  return async (pod: Pod, signal: AbortSignal): Promise<void> => {
+    if (file === undefined || pod.spec.hostNetwork === true) return;
+    const deadlineMs = clock.monotonicMs() + patienceMs;
+    while (!existsSync(file)) {
+      if (clock.monotonicMs() > deadlineMs) {
+        const message = "the node's proxy has not loaded the NetworkPolicies yet; if this lasts, read the agent's log";
+        throw new OperatingError('POLICIES_NOT_LOADED', message);
+      }
+      await sleep(clock, pollMs, signal);
+    }
+  };
+}
