@@ -17,6 +17,11 @@ export function conditionOf({ status }: CertificateSigningRequest, wanted: strin
   return status?.conditions?.find(({ type }) => type === wanted);
 }
 
+/** As in `conditionOf`, the first condition of a type counts. */
+function conditionsByType({ status }: CertificateSigningRequest): ReadonlyMap<string, Condition> {
+  return new Map(status?.conditions?.toReversed().map((condition) => [condition.type, condition]));
+}
+
 /** The object with each of its conditions changed. */
 function withConditions(
   object: CertificateSigningRequest,
@@ -32,9 +37,10 @@ export function datedConditions(
   old: CertificateSigningRequest,
   now: string,
 ): CertificateSigningRequest {
+  const earlier = conditionsByType(old);
   return withConditions(object, (condition) => {
     const { type, status, lastUpdateTime, lastTransitionTime } = condition;
-    const before = conditionOf(old, type);
+    const before = earlier.get(type);
     const began = before?.status === status ? before.lastTransitionTime : undefined;
     return {
       ...condition,
@@ -50,8 +56,9 @@ export function signedStatus(
   old: CertificateSigningRequest,
   now: string,
 ): CertificateSigningRequest {
+  const earlier = conditionsByType(old);
   const kept = withConditions(object, (condition) =>
-    decisions.includes(condition.type) ? (conditionOf(old, condition.type) ?? condition) : condition,
+    decisions.includes(condition.type) ? (earlier.get(condition.type) ?? condition) : condition,
   );
   return datedConditions(kept, old, now);
 }
