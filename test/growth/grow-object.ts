@@ -57,13 +57,18 @@ const otherBases: Readonly<Record<string, Fields>> = {
   },
 };
 
+/** Returns a small valid object of the kind, as a client would send it. */
+export function smallObject(kind: Kind): object {
+  return { ...acceptedObject(kind, 'grown'), ...otherBases[kind.kind] };
+}
+
 /**
  * Returns the object as a client would send it, named `grown`, in the namespace `default`. Its items share no memory.
  * @param base a valid object to start from. Default: a small one of the kind.
  */
 export function growObject(shape: Shape, size: number, base?: object): KubeObject {
   const { kind, parts } = shape;
-  let object: unknown = base ?? { ...acceptedObject(kind, 'grown'), ...otherBases[kind.kind] };
+  let object: unknown = base ?? smallObject(kind);
   for (const { path, along } of parts) {
     const growth = { size, items: shape.items, stepsLeft: stepsOf(path).length - stepsOf(along ?? path).length };
     object = grow({ schema: kind.model, field: '', index: 0 }, object, stepsOf(path), growth);

@@ -6,7 +6,7 @@
 import { type Kind, applyMergePatch } from '@flotilla/api';
 import { controllerName } from '@flotilla/ingress';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
-import { acceptedObject } from '../../hostile/forge-objects.ts';
+import { smallObject } from '../grow-object.ts';
 
 /** An object as a client sends it. */
 export interface Sent {
@@ -152,6 +152,6 @@ export function baseOf(kind: Kind, { takesPendingPods = false }): object {
     HorizontalPodAutoscaler: () => autoscaler('grown'),
     StackService: () => stackService('grown'),
   };
-  const base = special[kind.kind]?.() ?? applyMergePatch(acceptedObject(kind, 'grown'), customFields[kind.kind] ?? {});
+  const base = special[kind.kind]?.() ?? applyMergePatch(smallObject(kind), customFields[kind.kind] ?? {});
   return { ...(base as Sent), apiVersion: kind.apiVersion };
 }
