@@ -98,7 +98,8 @@ export async function testServices(t: Test, cluster: TenantCluster): Promise<voi
     await t.test(
       'a NetworkPolicy with thousands of addresses and ports is enforced, and the agents keep answering',
       async (t) => {
-        const count = sized({ small: 1000, full: 30_000 });
+        // The full size has 1.4 MB, which is close to the largest object that the store takes.
+        const count = sized({ small: 1000, full: 20_000 });
         const blocks = Array.from({ length: count }, (_, i) => ({
           ipBlock: { cidr: `11.${i >> 7}.${(i & 127) * 2}.1/32` },
         }));
