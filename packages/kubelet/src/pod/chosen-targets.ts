@@ -8,15 +8,13 @@ import {
   type Service,
   addressHolder,
   configMaps,
-  enforcedLevel,
   externalIpAllowList,
-  namespaces,
   nodes,
   parseAllowList,
 } from '@flotilla/api';
-import { type ApiClient, isNotFound } from '@flotilla/api-client';
+import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type TargetCheck, isOwnAddress, targetRefusal } from '@flotilla/base';
-import { isStatic } from './pod-source.ts';
+import { readEnforcedLevel } from './pod-security.ts';
 
 export interface TargetChecks {
   /** The check for a pod's pulls; undefined if it needs none. */
@@ -45,18 +43,16 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
   const levels = new WeakMap<Pod, { readonly isEnforced: boolean; readonly atMs: number }>();
 
   const isTenant = async (pod: Pod, signal: AbortSignal): Promise<boolean> => {
-    if (isStatic(pod)) return false;
     const known = levels.get(pod);
     if (known && clock.monotonicMs() - known.atMs < keepMs) return known.isEnforced;
-    const name = { name: pod.metadata.namespace ?? 'default' };
     try {
-      const isEnforced = enforcedLevel(await client.resource(namespaces).get(name, { signal })) !== undefined;
+      const isEnforced = (await readEnforcedLevel(client, pod, signal)) !== undefined;
       levels.set(pod, { isEnforced, atMs: clock.monotonicMs() });
       return isEnforced;
-    } catch (error) {
+    } catch {
       signal.throwIfAborted();
       // A probe must not start to fail because the API server is away. A namespace that was never read may enforce a level.
-      return known?.isEnforced ?? !isNotFound(error);
+      return known?.isEnforced ?? true;
     }
   };
 
