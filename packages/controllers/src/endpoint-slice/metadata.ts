@@ -24,6 +24,7 @@ export type SliceNamer = (purpose: Purpose) => string;
 export function sliceNamer({ metadata }: KubeObject, taken: ReadonlySet<string> = new Set()): SliceNamer {
   const nextOrdinals = new Map<string, number>();
   return ({ family, ports }) => {
+    // The hash covers the JSON of [uid, family, ports, ordinal]. The ports may be many, so only the ordinal is added for each name.
     const purpose = JSON.stringify([metadata.uid, family, ports]).slice(0, -1);
     for (let ordinal = nextOrdinals.get(purpose) ?? 0; ; ordinal++) {
       const hash = createHash('sha256').update(`${purpose},${ordinal}]`).digest('hex').slice(0, 10);
