@@ -11,7 +11,8 @@ TSC := node_modules/.bin/tsc -b
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
 
-MANIFESTS := package.json package-lock.json $(wildcard packages/*/package.json)
+PACKAGES := $(patsubst %/package.json,%,$(wildcard packages/*/package.json packages/*/*/package.json))
+MANIFESTS := package.json package-lock.json $(PACKAGES:=/package.json)
 # The packages that generated files wait for. `make up` in a fresh clone installs fewer.
 INSTALLED := node_modules/.installed
 
@@ -26,32 +27,35 @@ node_modules/.installed-for-up: $(MANIFESTS)
 	@npm ci --workspaces --prefer-offline --no-audit --no-fund --loglevel=error
 	@touch $@
 
-proto: packages/wire/gen/wire.js packages/wire/gen/openapi.js packages/wire/gen/cri.js packages/wire/gen/csi.js packages/wire/gen/descriptor.js
+WIRE := packages/foundation/wire
+API := packages/control-plane/api
 
-packages/wire/gen/wire.js packages/wire/gen/openapi.js packages/wire/gen/cri.js packages/wire/gen/csi.js packages/wire/gen/descriptor.js packages/wire/gen/reflection.js packages/wire/gen/file-descriptors.js &: $(INSTALLED) $(wildcard packages/wire/scripts/*) $(shell find proto -name '*.proto')
-	packages/wire/scripts/generate.sh
+proto: $(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/descriptor.js
+
+$(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/descriptor.js $(WIRE)/gen/reflection.js $(WIRE)/gen/file-descriptors.js &: $(INSTALLED) $(wildcard $(WIRE)/scripts/*) $(shell find proto -name '*.proto')
+	$(WIRE)/scripts/generate.sh
 
 # The facts about Kubernetes' objects, as the code loads them, and their types.
-packages/api/gen/fields.js: $(INSTALLED) $(wildcard packages/api/scripts/*.js packages/api/facts/*)
-	node packages/api/scripts/generate.js
+$(API)/gen/fields.js: $(INSTALLED) $(wildcard $(API)/scripts/*.js $(API)/facts/*)
+	node $(API)/scripts/generate.js
 
 BUNDLE := packages/cli/dist/bundle
 # The simulator is not bundled, and the dashboard is bundled from its sources.
-BUNDLED := $(filter-out %/simulator/dist %/dashboard/dist,$(addsuffix dist,$(wildcard packages/*/))) packages/*/gen packages/*/package.json packages/*/src packages/cli/scripts package.json package-lock.json
+BUNDLED := $(filter-out %/simulator/dist %/dashboard/dist,$(PACKAGES:=/dist)) $(WIRE)/gen $(API)/gen $(PACKAGES:=/src) packages/cli/scripts $(MANIFESTS)
 # Prints the first file that is newer than a file of the bundle. Without that file it prints a complaint, which counts too.
 newer = find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/$(1) -print -quit 2>&1
 
 # Programs outside of `packages/` import `flotilla/brain` as a user does: the bundle has its types.
-build: node_modules/.installed proto packages/api/gen/fields.js ## compile everything
+build: node_modules/.installed proto $(API)/gen/fields.js ## compile everything
 	$(TSC) packages/cli
 	@[ -z "$$($(call newer,LICENSES.txt))" ] || { set -x; node packages/cli/scripts/bundle.js; }
 	$(TSC)
 
 # Only what a cluster runs: no tests, no benchmarks and no type check. A full installation is kept, if there is one.
 runnable: $(or $(wildcard node_modules/.installed),node_modules/.installed-for-up)
-	@[ -z "$$($(call newer,start.cjs))$$(find proto packages/api/facts -newer $(BUNDLE)/start.cjs 2>&1)" ] || { set -e; \
+	@[ -z "$$($(call newer,start.cjs))$$(find proto $(API)/facts -newer $(BUNDLE)/start.cjs 2>&1)" ] || { set -e; \
 	echo 'make: generating code from proto/ and from the Kubernetes API'; \
-	$(MAKE) --silent --jobs=2 INSTALLED=$< packages/wire/gen/wire.js packages/api/gen/fields.js; \
+	$(MAKE) --silent --jobs=2 INSTALLED=$< $(WIRE)/gen/wire.js $(API)/gen/fields.js; \
 	echo 'make: compiling the packages (`make build` also checks their types)'; \
 	node packages/cli/scripts/transpile.js; \
 	echo 'make: bundling the flotilla command'; \
@@ -68,7 +72,7 @@ check: build ## types, lint, format, import rules, unused code
 	node_modules/.bin/oxfmt --check
 	node_modules/.bin/knip
 	node dist-test/check-imports.js
-	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' packages/*/src packages/*/test test || \
+	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' $(PACKAGES:=/src) $(wildcard $(PACKAGES:=/test)) test || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 
 # test/runner/suites.ts says which files each target runs. CI is `make test ALL=1`: every file, at its small size.
@@ -94,11 +98,11 @@ docs: build ## generate the reference of flotilla/client, flotilla/cluster and f
 
 # Runs seeds of simulated clusters; a failing one prints its trace and how to replay it.
 sim: build ## simulate clusters of the store from seeds (SEEDS=100 FROM=1)
-	SEEDS=$(or $(SEEDS),100) FROM=$(or $(FROM),1) node packages/simulator/dist/main.js
+	SEEDS=$(or $(SEEDS),100) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/main.js
 
 # Puts known bugs into the compiled code, one at a time, and records a seed that catches each.
 mutants: build ## put known bugs into the store and find them again (SEEDS=40)
-	SEEDS=$(or $(SEEDS),40) FROM=$(or $(FROM),1) node packages/simulator/dist/mutants/main.js $(ONLY)
+	SEEDS=$(or $(SEEDS),40) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/mutants/main.js $(ONLY)
 
 # Real members, whatever can befall them, and clients that remember everything; a failing round prints how to see it again.
 chaos: build ## kill, pause and cut off real members under load (MINUTES=2)
@@ -174,4 +178,4 @@ turns: build $(NODE24) ## find the longest turn of the event loop under large re
 	node bench/dist/store/long-turns.js --node $(NODE24)
 
 clean: ## remove what was built
-	rm -rf reference packages/*/dist packages/*/dist-test packages/*/gen dist-test bench/dist .node node_modules/.installed*
+	rm -rf reference $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test bench/dist .node node_modules/.installed*

@@ -6,6 +6,7 @@
  */
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { posix } from 'node:path';
+import { workspaces } from './workspaces.ts';
 
 const tableFile = 'docs/architecture.md';
 /** Package → the last cell of its row. */
@@ -36,13 +37,15 @@ function filesIn(directory: string): readonly string[] {
     .sort();
 }
 
+const sourceDirectory = (name: string): string => `${workspaces.get(name)}/src`;
+
 function sourcesOf(name: string): readonly string[] {
-  return filesIn(`packages/${name}/src`).filter((file) => /\.c?tsx?$/.test(file));
+  return filesIn(sourceDirectory(name)).filter((file) => /\.c?tsx?$/.test(file));
 }
 
 function forbiddenImports(name: string): readonly string[] {
-  if (!table.has(name)) return [`packages/${name} has no row in the table in ${tableFile}`];
-  const directory = `packages/${name}/src`;
+  if (!table.has(name)) return [`The package ${name} has no row in the table in ${tableFile}`];
+  const directory = sourceDirectory(name);
   return sourcesOf(name).flatMap((file) =>
     [...readFileSync(`${directory}/${file}`, 'utf8').matchAll(imports)]
       .filter((found) => !allows(name, found))
@@ -63,7 +66,9 @@ type Graph = Map<string, Map<string, string>>;
 function folderGraph(name: string): Graph {
   const graph: Graph = new Map();
   for (const file of sourcesOf(name).filter((source) => source !== 'index.ts')) {
-    for (const [, specifier = ''] of readFileSync(`packages/${name}/src/${file}`, 'utf8').matchAll(relativeImports)) {
+    for (const [, specifier = ''] of readFileSync(`${sourceDirectory(name)}/${file}`, 'utf8').matchAll(
+      relativeImports,
+    )) {
       const target = posix.join(posix.dirname(file), specifier);
       if (target.startsWith('../') || posix.dirname(target) === posix.dirname(file)) continue;
       const [from, to] = [nodeOf(file, target), nodeOf(target, file)];
@@ -103,7 +108,7 @@ function folderCycles(name: string): readonly string[] {
     if (!cycle) return [];
     for (const node of cycle) reported.add(node);
     const edges = cycle.slice(1).map((to, i) => `\n    ${graph.get(cycle[i] ?? '')?.get(to)}`);
-    return [`packages/${name}/src has an import cycle: ${cycle.join(' → ')}${edges.join('')}`];
+    return [`${sourceDirectory(name)} has an import cycle: ${cycle.join(' → ')}${edges.join('')}`];
   });
 }
 
@@ -111,7 +116,7 @@ const maxFilesPerFolder = 30;
 
 /** Folders that are best left as one flat list, and why. */
 const flatFolders: Readonly<Record<string, string>> = {
-  'packages/raft/test/transcripts': "one golden transcript per scenario, named as in etcd's raft",
+  'packages/state-store/raft/test/transcripts': "one golden transcript per scenario, named as in etcd's raft",
 };
 
 function crowdedFolders(roots: readonly string[]): readonly string[] {
@@ -127,11 +132,14 @@ function crowdedFolders(roots: readonly string[]): readonly string[] {
     .map(([folder, count]) => `${folder} has ${count} files, over ${maxFilesPerFolder}: split it by subject`);
 }
 
-const packages = readdirSync('packages');
+const packages = [...workspaces.keys()];
 const problems = [
   ...packages.flatMap(forbiddenImports),
   ...packages.flatMap(folderCycles),
-  ...crowdedFolders(['test', ...packages.flatMap((name) => [`packages/${name}/src`, `packages/${name}/test`])]),
+  ...crowdedFolders([
+    'test',
+    ...[...workspaces.values()].flatMap((directory) => [`${directory}/src`, `${directory}/test`]),
+  ]),
 ];
 for (const problem of problems) console.error(problem);
 if (problems.length > 0) process.exitCode = 1;

@@ -3,6 +3,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { workspaces } from './workspaces.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 const fetchesByName =
@@ -34,10 +35,10 @@ t.test('no doc or example fetches a package named flotilla', (t) => {
     'CHANGELOG.md',
     'bench/README.md',
     ...['docs', 'examples', 'cluster-configs'].flatMap(filesIn),
-    ...readdirSync(join(root, 'packages')).flatMap((name) =>
-      readdirSync(join(root, 'packages', name))
+    ...[...workspaces.values()].flatMap((directory) =>
+      readdirSync(join(root, directory))
         .filter((file) => file.endsWith('.md'))
-        .map((file) => join('packages', name, file)),
+        .map((file) => join(directory, file)),
     ),
   ];
   t.strictSame(

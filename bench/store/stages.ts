@@ -38,20 +38,20 @@ const byFunction: Readonly<Record<string, Stage>> = {
 
 /** The first that matches. */
 const byUrl: readonly (readonly [RegExp, Stage])[] = [
-  [/\/packages\/raft\//, 'raft'],
-  [/\/packages\/store\//, 'apply'],
-  [/\/packages\/brain\/dist\/log\//, 'log'],
-  [/\/packages\/brain\/dist\/driver\/log-writer/, 'log'],
-  [/\/packages\/brain\/dist\/driver\/(applier|state-machine)/, 'apply'],
-  [/\/packages\/brain\/dist\/driver\//, 'driver'],
-  [/\/packages\/brain\/dist\/transport\//, 'peers'],
-  [/\/packages\/brain\/dist\/services\//, 'services'],
-  [/\/packages\/brain\/dist\/http\//, 'transport: HTTP/2 and gRPC'],
-  [/\/packages\/brain\//, 'driver'],
+  [/\/packages\/state-store\/raft\//, 'raft'],
+  [/\/packages\/state-store\/store\//, 'apply'],
+  [/\/packages\/state-store\/brain\/dist\/log\//, 'log'],
+  [/\/packages\/state-store\/brain\/dist\/driver\/log-writer/, 'log'],
+  [/\/packages\/state-store\/brain\/dist\/driver\/(applier|state-machine)/, 'apply'],
+  [/\/packages\/state-store\/brain\/dist\/driver\//, 'driver'],
+  [/\/packages\/state-store\/brain\/dist\/transport\//, 'peers'],
+  [/\/packages\/state-store\/brain\/dist\/services\//, 'services'],
+  [/\/packages\/state-store\/brain\/dist\/http\//, 'transport: HTTP/2 and gRPC'],
+  [/\/packages\/state-store\/brain\//, 'driver'],
   [/\/node_modules\/(classic|abstract)-level\//, 'apply'],
   [/\/node_modules\/msgpackr\//, 'peers'],
   [/\/node_modules\/@grpc\//, 'transport: HTTP/2 and gRPC'],
-  [/\/packages\/wire\/(dist|src)\//, 'transport: HTTP/2 and gRPC'],
+  [/\/packages\/foundation\/wire\/(dist|src)\//, 'transport: HTTP/2 and gRPC'],
   [/^node:(internal\/)?(http2|net|tls|_http)/, 'transport: HTTP/2 and gRPC'],
   [/^node:(internal\/)?(fs|zlib)/, 'log'],
   [/^node:/, "Node's event loop and streams"],
@@ -59,7 +59,7 @@ const byUrl: readonly (readonly [RegExp, Stage])[] = [
 
 /** The generated messages and their runtime do both ways in one file. */
 const isMessageCode = (url: string): boolean =>
-  /\/(packages\/wire\/gen|node_modules\/(protobufjs|long|@protobufjs))\//.test(url);
+  /\/(packages\/foundation\/wire\/gen|node_modules\/(protobufjs|long|@protobufjs))\//.test(url);
 const isEncoding = ({ functionName, url }: Place): boolean =>
   /writer/.test(url) || /encode|write|finish|fork|ldelim/i.test(functionName);
 
@@ -69,7 +69,11 @@ export function stageOf(place: Place): Stage | undefined {
   const special = byFunction[functionName];
   if (special) return special;
   if (isMessageCode(url)) return isEncoding(place) ? 'encode' : 'decode';
-  if (/\/packages\/base\//.test(url) || /^node:(internal\/)?(buffer|util|validators|assert)/.test(url) || url === '')
+  if (
+    /\/packages\/foundation\/base\//.test(url) ||
+    /^node:(internal\/)?(buffer|util|validators|assert)/.test(url) ||
+    url === ''
+  )
     return undefined;
   return byUrl.find(([pattern]) => pattern.test(url))?.[1] ?? 'other';
 }

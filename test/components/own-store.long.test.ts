@@ -18,7 +18,11 @@ const store = join(directory, 'store');
 writeFileSync(store, `#!/bin/sh\nexec '${process.execPath}' '${flotillaCommand}' brain "$@"\n`);
 chmodSync(store, 0o755);
 
-const sources = ['packages/apiserver/test', 'test/components', 'test/conformance/kubernetes/access/attacks']
+const sources = [
+  'packages/control-plane/apiserver/test',
+  'test/components',
+  'test/conformance/kubernetes/access/attacks',
+]
   .flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
   )

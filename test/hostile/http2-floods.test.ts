@@ -15,8 +15,8 @@ import { planCluster, startAll } from '@flotilla/brain/test/support/cluster';
 import { floodsOfClients, sendFlood } from '@flotilla/wire/test/support/client-floods';
 import { type Fields, FrameType, putFields } from '@flotilla/wire/test/support/raw-client';
 import { sampled } from '@flotilla/base/test/support/test-run';
-import { createHttpProxy } from '../../packages/ingress/dist/proxy/http-proxy.js';
-import { listen } from '../../packages/ingress/dist/proxy/listeners.js';
+import { createHttpProxy } from '../../packages/node/ingress/dist/proxy/http-proxy.js';
+import { listen } from '../../packages/node/ingress/dist/proxy/listeners.js';
 
 interface Listener {
   connect(): Socket;

@@ -149,7 +149,11 @@ t.test('an allowed skip names an existing file and the exact reason', async (t) 
 });
 
 t.test('suites and ONLY choose the files, and the files choose the tools', async (t) => {
-  const files = ['packages/raft/test/a.test.ts', 'packages/raft/test/b.long.test.ts', 'test/chaos/c.test.ts'];
+  const files = [
+    'packages/state-store/raft/test/a.test.ts',
+    'packages/state-store/raft/test/b.long.test.ts',
+    'test/chaos/c.test.ts',
+  ];
   t.same(selectFiles(files, { suite: 'short' }), files.slice(0, 1));
   t.same(selectFiles(files, { suite: 'all' }), files);
   t.same(selectFiles(files, { suite: 'full', only: 'chaos, b.long' }), files.slice(1));

@@ -20,7 +20,9 @@ const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS'].flatMap((name) => ['-u', n
 
 /** The tests of these packages mostly compute, and Node 24 does that faster. All others run on the installed Node, with these packages inside. */
 function nodeFor(source: string): string {
-  const computes = /^packages\/(api|apiserver|brain|cel|controllers|raft|scheduler|simulator|store)\//.test(source);
+  const computes = /^packages\/[\w-]+\/(api|apiserver|brain|cel|controllers|raft|scheduler|simulator|store)\//.test(
+    source,
+  );
   const node24 = join(root, '.node/24/bin/node');
   // Its patterns take three times as long there.
   const isSlower = source.includes('hostile-custom-objects');

@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { workspaces } from '../workspaces.ts';
 
 export const root = fileURLToPath(new URL('../../', import.meta.url));
 
@@ -14,7 +15,7 @@ export const isLong = (file: string): boolean => file.endsWith('.long.test.ts');
 
 /** Returns the path of every test file in the repository, sorted. */
 export function allTestFiles(): readonly string[] {
-  const folders = ['test', ...readdirSync(join(root, 'packages')).map((name) => `packages/${name}/test`)];
+  const folders = ['test', ...[...workspaces.values()].map((directory) => `${directory}/test`)];
   return folders
     .filter((folder) => existsSync(join(root, folder)))
     .flatMap((folder) =>

@@ -13,16 +13,16 @@ import { createHash } from 'node:crypto';
 import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import { readScript } from '@flotilla/base/child-process';
 import { catalog } from '@flotilla/cluster';
 import { daemons } from '@flotilla/cluster/daemon';
 import { build } from 'esbuild';
 import { typeLibraries, writeEntryTypes } from './entry-types.js';
 import { licensesOf } from './licenses.js';
+import { root, workspaces } from './workspaces.js';
 import * as x509 from './x509.js';
 
-const root = fileURLToPath(new URL('../../../', import.meta.url));
 const isComplete = !process.argv.includes('--for-up');
 const loaded = createRequire(import.meta.url);
 const outdir = `${root}packages/cli/dist/bundle`;
@@ -107,11 +107,11 @@ const ownFiles = {
 
 /** File name → text, for all that `readScript` can load. */
 const scripts = {};
-for (const name of readdirSync(`${root}packages`)) {
-  const files = readdirSync(`${root}packages/${name}/src`, { recursive: true });
+for (const directory of workspaces.values()) {
+  const files = readdirSync(`${root}${directory}/src`, { recursive: true });
   for (const file of files.filter((one) => /[.](sh|pl|cjs)$/.test(one))) {
     if (basename(file) in scripts) throw new Error(`two scripts are named ${basename(file)}`);
-    scripts[basename(file)] = readScript(pathToFileURL(`${root}packages/${name}/src/${file}`));
+    scripts[basename(file)] = readScript(pathToFileURL(`${root}${directory}/src/${file}`));
   }
 }
 const embeddedScripts = {
@@ -148,7 +148,7 @@ const signed = {
 
 /** The catalog and the command line load their parts lazily. */
 const lazyImporters = [
-  ...['cluster/dist/plan/catalog.js', 'cluster/dist/plan/addons.js', 'cli/dist/main.js'],
+  ...['assembly/cluster/dist/plan/catalog.js', 'assembly/cluster/dist/plan/addons.js', 'cli/dist/main.js'],
   ...['program', 'commands'].flatMap((folder) =>
     readdirSync(`${root}packages/cli/dist/${folder}`).map((name) => `cli/dist/${folder}/${name}`),
   ),
@@ -188,11 +188,11 @@ mkdirSync(`${outdir}.new`);
 const threads = {
   ...options,
   entryPoints: {
-    'file-thread': 'packages/brain/dist/log/file-thread.js',
-    'bcrypt-thread': 'packages/brain/dist/auth/bcrypt-thread.js',
-    'zstd-thread': 'packages/oci/dist/layers/zstd-thread.js',
-    'certificate-thread': 'packages/cluster/dist/pki/certificate-thread.js',
-    'renewal-thread': 'packages/api-client/dist/election/renewal-thread.js',
+    'file-thread': 'packages/state-store/brain/dist/log/file-thread.js',
+    'bcrypt-thread': 'packages/state-store/brain/dist/auth/bcrypt-thread.js',
+    'zstd-thread': 'packages/node/oci/dist/layers/zstd-thread.js',
+    'certificate-thread': 'packages/assembly/cluster/dist/pki/certificate-thread.js',
+    'renewal-thread': 'packages/control-plane/api-client/dist/election/renewal-thread.js',
   },
   plugins,
 };
@@ -221,7 +221,7 @@ const libraries = [
 ].map((entryPoints) => ({ ...script, entryPoints }));
 /** The modules that programs import from the package. */
 const publicEntries = {
-  brain: 'packages/brain/dist/embedded/start-brain',
+  brain: 'packages/state-store/brain/dist/embedded/start-brain',
   client: 'packages/sdk/dist/client',
   cluster: 'packages/sdk/dist/cluster',
 };
@@ -274,7 +274,9 @@ const clusterScript = {
 const dashboard = {
   absWorkingDir: root,
   outdir: `${outdir}.new/dashboard`,
-  entryPoints: ['main.tsx', 'style.css', 'index.html', 'icon.svg'].map((name) => `packages/dashboard/src/${name}`),
+  entryPoints: ['main.tsx', 'style.css', 'index.html', 'icon.svg'].map(
+    (name) => `packages/control-plane/dashboard/src/${name}`,
+  ),
   loader: { '.html': 'copy', '.svg': 'copy' },
   bundle: true,
   splitting: true,
@@ -299,8 +301,8 @@ const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {
   cpSync(`${prebuilds}/${system}`, `${outdir}.new/prebuilds/${system}`, { recursive: true });
 }
-copyFileSync(`${root}packages/runtime/dist/process/bind-pod-address.cjs`, `${outdir}.new/bind-pod-address.cjs`);
-copyFileSync(`${root}packages/runtime/dist/stdio/log-process.cjs`, `${outdir}.new/log-process.cjs`);
+copyFileSync(`${root}packages/node/runtime/dist/process/bind-pod-address.cjs`, `${outdir}.new/bind-pod-address.cjs`);
+copyFileSync(`${root}packages/node/runtime/dist/stdio/log-process.cjs`, `${outdir}.new/log-process.cjs`);
 if (isComplete) {
   writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
   writeFileSync(

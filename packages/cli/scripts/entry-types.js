@@ -7,6 +7,7 @@
  */
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { workspaces } from './workspaces.js';
 
 const named = /\b(import|export)( type)? \{([^}]*)\} from ['"]([^'"]+)['"];/g;
 const inline = /\bimport\(['"]([^'"]+)['"]\)[.](\w+)/g;
@@ -81,8 +82,8 @@ export function writeEntryTypes({ entries, root, directory }) {
   /** The description of a workspace's entry point, such as `@flotilla/api/objects`. */
   function entryOf(specifier) {
     const [, workspace, subpath] = /^@flotilla[/]([\w-]+)(?:[/](.+))?$/.exec(specifier);
-    const { exports } = JSON.parse(readFileSync(join(root, 'packages', workspace, 'package.json'), 'utf8'));
-    return join('packages', workspace, exports[subpath === undefined ? '.' : `./${subpath}`].types);
+    const { exports } = JSON.parse(readFileSync(join(root, workspaces.get(workspace), 'package.json'), 'utf8'));
+    return join(workspaces.get(workspace), exports[subpath === undefined ? '.' : `./${subpath}`].types);
   }
 
   /** The module that declares what a workspace exports by this name. */
@@ -145,9 +146,11 @@ function besides(file, specifier) {
   return join(dirname(file), specifier).replace(/(?:[.]d)?[.][jt]s$/, '.d.ts');
 }
 
-/** `packages/api/dist/object.d.ts` → `api/object.d.cts` */
+/** `packages/control-plane/api/dist/object.d.ts` → `api/object.d.cts` */
 function placeOf(file) {
-  return file.replace(/^packages[/]([\w-]+)[/](?:dist[/])?/, '$1/').replace(/[.]d[.]ts$/, '.d.cts');
+  return file
+    .replace(/^packages[/](?:[\w-]+[/])??([\w-]+)[/](?:dist[/]|(?=gen[/]))/, '$1/')
+    .replace(/[.]d[.]ts$/, '.d.cts');
 }
 
 /** How a description at `place` imports the copy of another one. */

@@ -4,10 +4,9 @@
  */
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { transform } from 'esbuild';
+import { root, workspaces } from './workspaces.js';
 
-const packages = fileURLToPath(new URL('../../', import.meta.url));
 /** The simulator is not bundled, and the dashboard is bundled from its sources. */
 const notCompiled = new Set(['simulator', 'dashboard']);
 /** The path of a relative import or export, without its extension `.ts` or `.cts`. */
@@ -37,5 +36,5 @@ async function transpilePackage(directory) {
   await Promise.all(changed.map(({ source, output }) => transpileFile(source, output)));
 }
 
-const names = readdirSync(packages).filter((name) => !notCompiled.has(name));
-await Promise.all(names.map((name) => transpilePackage(packages + name)));
+const compiled = [...workspaces].filter(([name]) => !notCompiled.has(name));
+await Promise.all(compiled.map(([, directory]) => transpilePackage(root + directory)));

@@ -2,8 +2,8 @@
 import { existsSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-/** This module runs from `packages/cluster/dist/`, or bundled from `packages/cli/dist/bundle/`. */
-const root = new URL(import.meta.url.replace(/packages\/[\w-]+\/dist\/(bundle\/)?[^/]+$/, ''));
+/** This module runs from `packages/assembly/cluster/dist/`, or bundled from `packages/cli/dist/bundle/`. */
+const root = new URL(import.meta.url.replace(/packages\/(assembly\/cluster\/dist|cli\/dist\/bundle)\/[^/]+$/, ''));
 const packageFile = (path: string): string => fileURLToPath(new URL(path, root));
 
 export const packageFiles = {

@@ -116,7 +116,7 @@ t.test('so is a file in its place', async (t) => {
   t.equal(await readFile(place.directory, 'utf8'), 'not a directory');
 });
 
-const bundle = fileURLToPath(new URL('../../cli/dist/bundle/', import.meta.url));
+const bundle = fileURLToPath(new URL('../../../cli/dist/bundle/', import.meta.url));
 
 t.test('each command keeps code of its own', async (t) => {
   const { directory, kept } = await makePlace(t);

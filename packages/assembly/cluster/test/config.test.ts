@@ -5,7 +5,7 @@ import { OperatingError, systemRandomness } from '@flotilla/base';
 import { claimRanges, drawPorts, loadClusterConfig, parseClusterConfig, stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
 
-const configs = fileURLToPath(new URL('../../../cluster-configs/', import.meta.url));
+const configs = fileURLToPath(new URL('../../../../cluster-configs/', import.meta.url));
 
 function problemsOf(source: string): readonly string[] {
   try {
@@ -156,7 +156,7 @@ void t.test('a file that is missing or no YAML says so', (t) => {
 });
 
 void t.test('the example has a deployment and a service', (t) => {
-  const source = readFileSync(fileURLToPath(new URL('../../../examples/web.yaml', import.meta.url)), 'utf8');
+  const source = readFileSync(fileURLToPath(new URL('../../../../examples/web.yaml', import.meta.url)), 'utf8');
   t.match(source, /kind: Deployment[^]*kind: Service/);
   t.end();
 });

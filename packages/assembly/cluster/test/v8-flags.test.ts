@@ -23,7 +23,7 @@ const program = `
 function findNode(): { readonly node: string } | { readonly skip: string } {
   if (process.platform !== 'linux') return { skip: 'only Linux shows threads' };
   if (Number.parseInt(process.versions.node, 10) >= 24) return { node: process.execPath };
-  const node = fileURLToPath(new URL('../../../.node/24/bin/node', import.meta.url));
+  const node = fileURLToPath(new URL('../../../../.node/24/bin/node', import.meta.url));
   return existsSync(node) || process.env['CI'] === 'true' ? { node } : { skip: 'make test has not brought Node 24' };
 }
 

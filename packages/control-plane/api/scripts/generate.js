@@ -8,7 +8,7 @@ import { typeModules } from './write-types.js';
 const root = new URL('../', import.meta.url);
 const facts = readFacts(new URL('facts/fields.tsv', root));
 const descriptions = {
-  models: new URL('../../node_modules/@kubernetes/client-node/dist/gen/models/', root),
+  models: new URL('../../../node_modules/@kubernetes/client-node/dist/gen/models/', root),
   own: new URL('facts/descriptions.tsv', root),
 };
 

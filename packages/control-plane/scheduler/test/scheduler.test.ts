@@ -194,7 +194,7 @@ t.test('a claim that waits for its first consumer gets a volume that the chosen 
 });
 
 // From dist-test/ of the package to the examples of the repository.
-const examples = join(dirname(fileURLToPath(import.meta.url)), '../../../examples/scheduler-plugin');
+const examples = join(dirname(fileURLToPath(import.meta.url)), '../../../../examples/scheduler-plugin');
 
 t.test('a plugin of one’s own is a module that the configuration names', async (t) => {
   // The example is in TypeScript, so it is compiled next to a copy of its configuration.

@@ -27,7 +27,8 @@ interface Asked {
 async function simulated(objects: readonly KubeObject[], asked: Asked): Promise<Simulation> {
   const { coming = [], questions = [], config, signal = new AbortController().signal } = asked;
   const snapshot = snapshotOf(objects);
-  const file = config && fileURLToPath(new URL(`../../../cluster-configs/schedulers/${config}.yaml`, import.meta.url));
+  const file =
+    config && fileURLToPath(new URL(`../../../../cluster-configs/schedulers/${config}.yaml`, import.meta.url));
   const change = {
     claims: [],
     replaced: [],

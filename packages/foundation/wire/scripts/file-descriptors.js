@@ -17,7 +17,7 @@ function declarationsIn(namespace) {
 
 function parseFile(name) {
   const known = new Set(declarationsIn(root));
-  const text = readFileSync(new URL(`../../../proto/${name}`, import.meta.url), 'utf8');
+  const text = readFileSync(new URL(`../../../../proto/${name}`, import.meta.url), 'utf8');
   const { package: packageName, imports = [] } = protobuf.parse(text, root, { keepCase: true });
   const isNew = (one) => !known.has(one) && one.constructor !== protobuf.Namespace;
   return { name, packageName, imports, declarations: declarationsIn(root).filter(isNew) };

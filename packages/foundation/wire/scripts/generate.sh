@@ -1,13 +1,13 @@
 #!/bin/sh
-# Generates packages/wire/gen from proto/: static code without reflection or conversions, minified. Every process
+# Generates packages/foundation/wire/gen from proto/: static code without reflection or conversions, minified. Every process
 # loads wire.js, and nobody reads it; openapi.js, cri.js and csi.js are loaded only by those who write those formats.
 set -eu
-cd "$(dirname "$0")/../../.."
-mkdir -p packages/wire/gen
+cd "$(dirname "$0")/../../../.."
+mkdir -p packages/foundation/wire/gen
 
 # generate NAME FILE…
 generate() {
-  out=packages/wire/gen/$1
+  out=packages/foundation/wire/gen/$1
   root=flotilla-$1
   shift
   node_modules/.bin/pbjs -t static-module -w esm -r "$root" --keep-case --force-long \
@@ -22,12 +22,12 @@ generate() {
 {
   printf 'export const descriptor = '
   node_modules/.bin/pbjs -t json --keep-case -p proto proto/etcd/*.proto
-} >packages/wire/gen/descriptor.js
-printf 'export declare const descriptor: unknown;\n' >packages/wire/gen/descriptor.d.ts
+} >packages/foundation/wire/gen/descriptor.js
+printf 'export declare const descriptor: unknown;\n' >packages/foundation/wire/gen/descriptor.d.ts
 
 # The same files as descriptors, for server reflection.
-(cd proto && node ../packages/wire/scripts/file-descriptors.js etcd/*.proto grpc/*.proto flotilla/*.proto) >packages/wire/gen/file-descriptors.js
-printf 'export declare const filesJson: string;\n' >packages/wire/gen/file-descriptors.d.ts
+(cd proto && node ../packages/foundation/wire/scripts/file-descriptors.js etcd/*.proto grpc/*.proto flotilla/*.proto) >packages/foundation/wire/gen/file-descriptors.js
+printf 'export declare const filesJson: string;\n' >packages/foundation/wire/gen/file-descriptors.d.ts
 
 generate wire proto/etcd/*.proto proto/grpc/health.proto proto/flotilla/*.proto
 generate reflection proto/grpc/reflection.proto

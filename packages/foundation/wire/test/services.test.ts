@@ -4,7 +4,7 @@ import * as wire from '@flotilla/wire';
 import * as cri from '@flotilla/wire/cri';
 import * as csi from '@flotilla/wire/csi';
 
-const protoRoot = new URL('../../../proto/', import.meta.url);
+const protoRoot = new URL('../../../../proto/', import.meta.url);
 
 /** `package.Service/Method kind` of every rpc line under proto/. */
 function methodsOfProtoFiles(): string[] {

@@ -4,7 +4,7 @@ import { type Marks, type RunOptions, runSeed } from './support/cluster.ts';
 
 const seedCount = Number(process.env['SEEDS'] ?? sized({ small: 100, full: 2000 }));
 const seeds = Array.from({ length: seedCount }, (_, i) => firstSeed + i);
-const file = 'packages/raft/dist-test/cluster.test.js';
+const file = 'packages/state-store/raft/dist-test/cluster.test.js';
 
 /** A failing seed names itself and how to run it alone. */
 function runAll(options: Omit<RunOptions, 'seed' | 'marks'>): { failures: string[]; marks: Marks } {

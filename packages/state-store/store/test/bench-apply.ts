@@ -1,7 +1,7 @@
 /**
  * CPU time of one request inside the store, without log, network and files, in microseconds.
  *
- *     node packages/store/dist-test/bench-apply.js [name…]
+ *     node packages/state-store/store/dist-test/bench-apply.js [name…]
  */
 import { etcdserverpb } from '@flotilla/wire';
 import { type Store, createStore } from '@flotilla/store';

@@ -2,7 +2,7 @@
  * Measures the cost of a million keys to a member: CPU, memory and bytes on disk of a load through `apply` and the files, then the
  * time to open them again in a process of its own.
  *
- *     node --expose-gc packages/store/dist-test/bench-load.js [keys] [puts in an entry] [random|ascending]
+ *     node --expose-gc packages/state-store/store/dist-test/bench-load.js [keys] [puts in an entry] [random|ascending]
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * Writes down what Kubernetes answers: `node packages/api/dist-test/rules/record.js PROGRAM FILE…`, where PROGRAM was built from
+ * Writes down what Kubernetes answers: `node packages/control-plane/api/dist-test/rules/record.js PROGRAM FILE…`, where PROGRAM was built from
  * `test/rules/kubernetes` (`go build` there; it needs some minutes). Review the changes as a diff.
  */
 import { spawn } from 'node:child_process';

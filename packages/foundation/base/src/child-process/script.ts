@@ -9,6 +9,6 @@ import { readFileSync } from 'node:fs';
  * @param url `new URL('./name.sh', import.meta.url)`. The compiler does not copy scripts, so they are read from `src`.
  */
 export function readScript(url: URL): string {
-  const source = new URL(url.href.replace(/^(.*\/packages\/[^/]+)\/dist\//, '$1/src/'));
+  const source = new URL(url.href.replace(/^(.*\/packages\/[^/]+(?:\/[^/]+)?)\/dist\//, '$1/src/'));
   return readFileSync(source, 'utf8').replace(/^\s*(#|\/\/).*\n/gm, '');
 }

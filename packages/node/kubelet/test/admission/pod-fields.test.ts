@@ -6,7 +6,7 @@ import { ignoredFieldsOf, rejectedFieldsOf } from '@flotilla/runtime';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
-const page = readFileSync(new URL('../../../../docs/pods.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../../../docs/pods.md', import.meta.url), 'utf8');
 const runtimes = ['process', 'sandbox', 'containerd'] as const;
 const answers = ['yes', 'no', 'in part', 'refused', '–'];
 

@@ -133,7 +133,7 @@ export interface MemberProcess {
 }
 
 /** `flotilla brain` starts in a fifth of the time that this package's own small program takes to load. */
-const flotillaBrain = [fileURLToPath(new URL('../../../cli/bin/flotilla.js', import.meta.url)), 'brain'];
+const flotillaBrain = [fileURLToPath(new URL('../../../../cli/bin/flotilla.js', import.meta.url)), 'brain'];
 const ownProgram = [fileURLToPath(new URL('brain-process.js', import.meta.url))];
 
 /**

@@ -5,7 +5,7 @@ import { mutants } from './mutants.ts';
 
 export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context);
-  const here = mutants.filter(({ file }) => url.endsWith(`/packages/${file}`));
+  const here = mutants.filter(({ file }) => url.endsWith(`/packages/state-store/${file}`));
   if (here.length === 0 || !loaded.source) return loaded;
   return { ...loaded, source: withDormant(Buffer.from(loaded.source as Uint8Array).toString(), here) };
 };

@@ -7,7 +7,7 @@ import type { ProfileName } from '../plan/profiles.ts';
 
 export interface Mutant {
   readonly name: string;
-  /** The compiled file, relative to `packages/`. */
+  /** The compiled file, relative to `packages/state-store/`. */
   readonly file: string;
   /** Occurs exactly once there, within a function. */
   readonly find: string;
