@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down runnable build check test test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down runnable build bundle generated check chosen-tests test watch coverage mutation test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -46,10 +46,14 @@ BUNDLED := $(filter-out %/simulator/dist %/dashboard/dist,$(PACKAGES:=/dist)) $(
 newer = find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/$(1) -print -quit 2>&1
 
 # Programs outside of `packages/` import `flotilla/brain` as a user does: the bundle has its types.
-build: node_modules/.installed proto $(API)/gen/fields.js ## compile everything
+build: bundle ## compile everything
+	$(TSC)
+
+bundle: generated
 	$(TSC) packages/cli
 	@[ -z "$$($(call newer,LICENSES.txt))" ] || { set -x; node packages/cli/scripts/bundle.js; }
-	$(TSC)
+
+generated: node_modules/.installed proto $(API)/gen/fields.js
 
 # Only what a cluster runs: no tests, no benchmarks and no type check. A full installation is kept, if there is one.
 runnable: $(or $(wildcard node_modules/.installed),node_modules/.installed-for-up)
@@ -78,9 +82,27 @@ check: build ## types, lint, format, import rules, unused code
 # test/runner/suites.ts says which files each target runs. CI is `make test ALL=1`: every file, at its small size.
 RUN := node dist-test/run.js
 
-test: build ## run the tests of each package; ALL=1 adds all other files, at a small size (ONLY=raft)
-	@$(MAKE) --no-print-directory $(if $(ALL),other-nodes,$(NODE24)) || echo 'make: the tests on other releases of Node are left out'
+# The runner is compiled again only when its own sources have changed.
+dist-test/run.js: test/run.ts test/workspaces.ts $(wildcard test/runner/*.ts test/mutation/*.ts) | generated
+	@$(MAKE) --no-print-directory build
+	@touch $@
+
+# With ONLY, an edit should reach its tests in seconds, so only what the chosen files need is built.
+chosen-tests: dist-test/run.js
+	@node dist-test/runner/build-for-tests.js $(if $(ALL),all,short)
+
+test: $(if $(ONLY),chosen-tests,build) ## run the tests of each package; ALL=1 adds all other files, at a small size (ONLY=raft)
+	@$(MAKE) --silent $(if $(ALL),other-nodes,$(NODE24)) || echo 'make: the tests on other releases of Node are left out'
 	@$(RUN) $(if $(ALL),all,short)
+
+watch: build ## run the tests of a package whenever one of its files is saved (ONLY=raft)
+	@node dist-test/runner/watch.js
+
+coverage: build ## show the lines that no test of make test runs (PACKAGE=compose)
+	@node dist-test/mutation/coverage.js
+
+mutation: build ## plant random bugs in a package, and count those that its tests find (PACKAGE=compose SEED=1 MUTANTS=40)
+	@node dist-test/mutation/main.js
 
 # The runner first builds the Go and Java programs that the chosen files need.
 test-long: build other-nodes ## run all tests at full size with a fresh seed; takes hours (ONLY=test/chaos SEED=42)
@@ -178,4 +200,4 @@ turns: build $(NODE24) ## find the longest turn of the event loop under large re
 	node bench/dist/store/long-turns.js --node $(NODE24)
 
 clean: ## remove what was built
-	rm -rf reference $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test bench/dist .node node_modules/.installed*
+	rm -rf reference coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test bench/dist .node node_modules/.installed*

@@ -8,17 +8,17 @@
  * every process that a test starts, which took more time than the tests themselves.
  */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
-import { delimiter, join, relative, resolve } from 'node:path';
+import { availableParallelism } from 'node:os';
+import { join, relative, resolve } from 'node:path';
 import { isAllowedSkip } from './runner/allowed-skips.ts';
 import { runQueue } from './runner/queue.ts';
 import { type FileResult, outputOf, resultLine, summary } from './runner/report.ts';
 import { type Outcome, runFile } from './runner/run-file.ts';
 import { prepareCommands } from './runner/spawn-tests.ts';
 import { allTestFiles, root, selectFiles, sizeAndSeed, suites } from './runner/suites.ts';
+import { testEnvironment, withStateHome } from './runner/test-environment.ts';
 import { Slowdown, type UsualTimes, appendMeasured, readTable, usualTimes } from './runner/times.ts';
-import { programPath, toolsNeededBy } from './tools/programs.ts';
+import { toolsNeededBy } from './tools/programs.ts';
 
 const [first, ...named] = process.argv.slice(2);
 const suite = suites.find((suite) => suite === first);
@@ -32,10 +32,7 @@ if (!(maxJobs >= 1) || files.length === 0) throw new Error('usage: run.js short|
 
 const { SIZE, SEED } = sizeAndSeed(suite, process.env);
 const settings = `SIZE=${SIZE} SEED=${SEED}`;
-// On a machine without a kubectl, tests find the one from `make tools`.
-const PATH = [process.env['PATH'], join(programPath('kubernetes'), 'bin')].join(delimiter);
-// Without GOGC, kubectl spends a third of its CPU time collecting garbage while it starts.
-const env = { ...process.env, SIZE, SEED, PATH, GOGC: '800' };
+const environment = testEnvironment({ SIZE, SEED });
 const slowdown = new Slowdown();
 const interruption = new AbortController();
 const results: FileResult[] = [];
@@ -50,16 +47,6 @@ function withForbiddenSkips(file: string, outcome: Outcome): FileResult {
     .filter(({ reason }) => process.env['CI'] === 'true' && !isAllowedSkip(file, reason))
     .map(({ test, reason }) => `skip "${reason}" is not in test/runner/allowed-skips.ts: ${test || 'the whole file'}`);
   return { ...outcome, file, failures: [...outcome.failures, ...forbidden] };
-}
-
-/** `flotilla up` keeps its clusters in `$XDG_STATE_HOME`. Each file gets its own, open to the users that it runs clusters as. */
-async function withStateHome(run: (env: NodeJS.ProcessEnv) => Promise<Outcome>): Promise<Outcome> {
-  const home = mkdtempSync(join(tmpdir(), 'flotilla-state-home-'));
-  const shared = ['clusters', 'projects'].map((name) => join(home, 'flotilla', name));
-  for (const path of shared) mkdirSync(path, { recursive: true });
-  for (const path of ['.', 'flotilla']) chmodSync(join(home, path), 0o711);
-  for (const path of shared) chmodSync(path, 0o777);
-  return run({ ...env, XDG_STATE_HOME: home }).finally(() => rmSync(home, { recursive: true, maxRetries: 3 }));
 }
 
 console.log(`running ${files.length} files with ${settings}`);
@@ -77,7 +64,7 @@ for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => interruption.
 
 await runQueue(jobs, { cores, maxJobs }, async ({ file, usual }) => {
   if (signal.aborted) return;
-  const outcome = await withStateHome((env) =>
+  const outcome = await withStateHome(environment, (env) =>
     runFile(commandOf(file), { env, signal, echo, timeoutSeconds: () => timeoutSeconds(usual) }),
   );
   const result = withForbiddenSkips(file, outcome);

@@ -67,6 +67,8 @@ function isolation(source: string): readonly string[] {
 /** Returns a function that gives Node's last arguments for a test. */
 async function preparePrograms(sources: readonly string[]): Promise<(source: string) => readonly string[]> {
   if (sources.length === 1) return (source) => ['--enable-source-maps', join(root, compiled(source))];
+  // `make coverage` counts the lines of each module.
+  if (process.env['NODE_V8_COVERAGE']) return (source) => [join(root, compiled(source))];
   const directory = mkdtempSync(join(root, 'dist-test', 'joined-'));
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
   const joined = await joinTests(sources.map(compiled), { root, directory });

@@ -57,3 +57,12 @@ export function sizeAndSeed(
   if (suite === 'full') return { SIZE: 'full', SEED: SEED || String(randomInt(2, 1_000_000)) };
   return { SIZE, SEED: SEED || '1' };
 }
+
+/** Returns the files of `make test` to run after `saved` have changed: each saved test file, and the tests of each other file's package. */
+export function testsAffectedBy(saved: readonly string[], files: readonly string[]): readonly string[] {
+  const affects = (path: string, file: string): boolean =>
+    path.endsWith('.test.ts') || !path.startsWith('packages/')
+      ? path === file
+      : file.startsWith(path.replace(/\/(src|test)\/.*/, '/test/'));
+  return files.filter((file) => isShort(file) && saved.some((path) => affects(path, file)));
+}

@@ -1,0 +1,68 @@
+/**
+ * Runs the tests against the mutants that `main.ts` has planted in this copy of the repository: `trial.js CONTROL-DIRECTORY`.
+ *
+ * Each test file first runs without a mutant, which shows the mutants that it reaches. Then each mutant is switched on alone, and the
+ * files that reach it run, the quickest first, until one fails or hangs.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Outcome, runFile } from '../runner/run-file.ts';
+import { prepareCommands } from '../runner/spawn-tests.ts';
+import { testEnvironment, withStateHome } from '../runner/test-environment.ts';
+
+/** The contents of `plan.json` in the control directory. */
+export interface Plan {
+  readonly testFiles: readonly string[];
+  readonly mutants: readonly { readonly id: string; readonly description: string }[];
+}
+
+interface CleanRun {
+  readonly file: string;
+  readonly seconds: number;
+  readonly reached: ReadonlySet<string>;
+}
+
+const controlFile = (name: string): string => join(process.argv[2] ?? '', name);
+const { testFiles, mutants } = JSON.parse(readFileSync(controlFile('plan.json'), 'utf8')) as Plan;
+const commandFor = await prepareCommands(testFiles);
+const environment = testEnvironment({ SIZE: 'small', SEED: '1' });
+
+async function runTests(file: string, { active = '', timeoutSeconds = 600 } = {}): Promise<Outcome> {
+  writeFileSync(controlFile('active'), active);
+  writeFileSync(controlFile('reached'), '');
+  // One failure is enough, and the rest of a broken file often waits for what never comes.
+  const bailing = { ...environment, TAP_BAIL: '1' };
+  return withStateHome(bailing, (env) => runFile(commandFor(file), { env, timeoutSeconds: () => timeoutSeconds }));
+}
+
+/** Leaves out a file that fails without a mutant, because it would seem to kill every mutant. */
+async function runWithoutMutant(): Promise<readonly CleanRun[]> {
+  const runs: CleanRun[] = [];
+  for (const file of testFiles) {
+    const { failures, wallSeconds } = await runTests(file);
+    const reached = new Set(readFileSync(controlFile('reached'), 'utf8').split('\n'));
+    if (failures.length === 0) runs.push({ file, seconds: wallSeconds, reached });
+    else console.log(`left out, because it fails here without a mutant: ${file}: ${failures[0]}`);
+  }
+  return runs.toSorted((a, b) => a.seconds - b.seconds);
+}
+
+/** Returns how the first of `runs` that notices the mutant has failed, or undefined if the mutant survives. */
+async function findKiller(active: string, runs: readonly CleanRun[]): Promise<string | undefined> {
+  for (const { file, seconds } of runs) {
+    const [failure] = (await runTests(file, { active, timeoutSeconds: 10 + 4 * seconds })).failures;
+    if (failure !== undefined) return `${file}: ${failure}`;
+  }
+  return undefined;
+}
+
+const cleanRuns = await runWithoutMutant();
+let killed = 0;
+for (const { id, description } of mutants) {
+  const reaching = cleanRuns.filter(({ reached }) => reached.has(id));
+  const killer = await findKiller(id, reaching);
+  if (killer === undefined) console.log(`${reaching.length > 0 ? 'SURVIVED   ' : 'NOT REACHED'} ${description}`);
+  else console.log(`killed      ${description}\n              by ${killer.slice(0, 160)}`);
+  if (killer !== undefined) killed++;
+}
+console.log(`${killed} of ${mutants.length} mutants killed (${Math.floor((100 * killed) / mutants.length)} %)`);

@@ -1,0 +1,29 @@
+/** Tells the tests that run the bundled `flotilla` command from those that only import packages, which need not wait for the bundler. */
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { packageDirectory } from '../workspaces.ts';
+import { isLong, root } from './suites.ts';
+
+/** The ways in which a test names the command, a file of the bundle, or an entry point such as `flotilla/cluster`. */
+const namesBundle = /bin\/flotilla|dist\/bundle|\bpackageFiles\b|from 'flotilla\//;
+
+/** Returns the support modules that the test module `file` imports, also those of other packages. */
+function importedSupport(file: string, text: string): readonly string[] {
+  const own = [...text.matchAll(/from '(\.[^']+\.ts)'/g)].map(([, path = '']) => join(dirname(file), path));
+  const foreign = [...text.matchAll(/from '@flotilla\/([\w-]+)\/(test\/[^']+)'/g)].map(
+    ([, name, path]) => `${packageDirectory(name)}/${path}.ts`,
+  );
+  return [...own, ...foreign].filter((path) => existsSync(join(root, path)));
+}
+
+/** True for every long test and every test outside the packages, and for a package's test whose own code names the bundle. */
+export function needsBundle(testFile: string): boolean {
+  if (isLong(testFile) || !testFile.startsWith('packages/')) return true;
+  const modules = new Set([testFile]);
+  for (const file of modules) {
+    const text = readFileSync(join(root, file), 'utf8');
+    if (namesBundle.test(text)) return true;
+    for (const imported of importedSupport(file, text)) modules.add(imported);
+  }
+  return false;
+}
