@@ -48,6 +48,7 @@ newer = find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/$(1) 
 # Programs outside of `packages/` import `flotilla/brain` as a user does: the bundle has its types.
 build: bundle ## compile everything
 	$(TSC)
+	@touch dist-test/run.js
 
 bundle: generated
 	$(TSC) packages/cli
@@ -85,7 +86,6 @@ RUN := node dist-test/run.js
 # The runner is compiled again only when its own sources have changed.
 dist-test/run.js: test/run.ts test/workspaces.ts $(wildcard test/runner/*.ts test/mutation/*.ts) | generated
 	@$(MAKE) --no-print-directory build
-	@touch $@
 
 # With ONLY, an edit should reach its tests in seconds, so only what the chosen files need is built.
 chosen-tests: dist-test/run.js
