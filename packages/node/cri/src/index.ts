@@ -1,4 +1,4 @@
-/** The container runtime interface: services, log format, streaming, compliance suite. */
+/** The container runtime interface: services, log format, streaming. */
 export {
   type AuthConfig,
   type FilesystemUsage,

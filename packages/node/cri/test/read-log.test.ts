@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { systemClock } from '@flotilla/base';
 import { closedLogFiles, closedLogPath, type LogRequest, parseEntry, readLog } from '@flotilla/cri';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { until } from './support/compliance-bench.ts';
 
 const everything: LogRequest = {
   follow: false,
@@ -84,7 +84,7 @@ t.test('a follower sees what comes, over rotations, until the container ends', a
   })();
   for (let i = 0; i < 20; i++) {
     write(`line ${i}\n`);
-    await until(() => text.includes(`line ${i}\n`));
+    await until(async () => text.includes(`line ${i}\n`));
   }
   write('end');
   running = false;

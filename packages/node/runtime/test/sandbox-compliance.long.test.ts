@@ -1,6 +1,6 @@
 import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { runtimeCompliance } from '@flotilla/cri/compliance';
+import { runtimeCompliance } from '@flotilla/cri/test/support/compliance';
 import { openInheritableFiles } from './support/leaked-descriptors.ts';
 import { isRoot, plainUser, runAgain } from './support/other-users.ts';
 import { openSandboxBench, whereAllowed } from './support/sandbox-bench.ts';

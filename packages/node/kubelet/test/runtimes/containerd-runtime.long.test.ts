@@ -14,7 +14,7 @@ import {
   type Pod,
   type PodSpec,
 } from '@flotilla/api';
-import { type ComplianceOptions, createBench, runtimeCompliance } from '@flotilla/cri/compliance';
+import { type ComplianceOptions, createBench, runtimeCompliance } from '@flotilla/cri/test/support/compliance';
 import {
   startContainerd,
   testImage,

@@ -7,6 +7,7 @@ import { readFile, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { codeOf } from '@flotilla/base';
+import type { ContainerConfig, ContainerEventResponse, RuntimeService } from '@flotilla/cri';
 import {
   type Bench,
   type ComplianceOptions,
@@ -16,7 +17,7 @@ import {
   logHolds,
   until,
 } from './compliance-bench.ts';
-import type { ContainerConfig, ContainerEventResponse, NamespaceMode, RuntimeService } from './cri.ts';
+import type { NamespaceMode } from '../../dist/cri.js';
 
 type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
 

@@ -5,8 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { codeOf, type DialTarget } from '@flotilla/base';
-import type { ContainerConfig, ContainerState, PodSandboxConfig, RuntimeService } from './cri.ts';
-import type { NodeRuntime } from './node-runtime.ts';
+import type { ContainerConfig, ContainerState, NodeRuntime, PodSandboxConfig, RuntimeService } from '@flotilla/cri';
 
 export interface ComplianceOptions {
   register(sentence: string, run: () => Promise<void>): void;
