@@ -148,9 +148,9 @@ const signed = {
 
 /** The catalog and the command line load their parts lazily. */
 const lazyImporters = [
-  ...['assembly/cluster/dist/plan/catalog.js', 'assembly/cluster/dist/plan/addons.js', 'cli/dist/main.js'],
-  ...['program', 'commands'].flatMap((folder) =>
-    readdirSync(`${root}packages/cli/dist/${folder}`).map((name) => `cli/dist/${folder}/${name}`),
+  ...['assembly/cluster/dist/plan/catalog.js', 'assembly/cluster/dist/plan/addons.js'],
+  ...readdirSync(`${root}packages/cli/src`, { recursive: true }).map(
+    (path) => `cli/dist/${path.replaceAll('\\', '/').replace(/[.]ts$/, '.js')}`,
   ),
 ]
   .filter((path) => path.endsWith('.js'))
@@ -257,7 +257,7 @@ const processes = daemons.map(({ kind }) => ({
 const hostProcesses = Object.entries({
   agent: (path) => path.endsWith('/process-group') || isComponentOf('agent', path),
   'control-plane': (path) => path.endsWith('/process-group') || isComponentOf('control-plane', path),
-  resume: (path) => path === '../commands/machine.js' || isComponentOf('supervisor', path),
+  resume: (path) => path === './machine.js' || isComponentOf('supervisor', path),
 }).map(([word, isNeeded]) => ({
   ...kept,
   entryPoints: { [`${word}-process`]: main },

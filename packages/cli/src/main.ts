@@ -17,7 +17,7 @@ async function main(): Promise<number> {
   const [word, ...rest] = process.argv.slice(2);
   const wantsHelp = rest.includes('--help') || rest.includes('-h');
   if (word === 'brain' && (rest[0] === 'restore' || rest[0] === 'snapshot')) {
-    const commands = await import('./commands/brain.ts');
+    const commands = await import('./brain/brain.ts');
     process.stdout.write(`${wantsHelp ? commands.help[rest[0]] : await commands[rest[0]](rest.slice(1))}\n`);
     return 0;
   }
@@ -36,7 +36,7 @@ async function main(): Promise<number> {
   }
   // `flotilla chaos` passes this word to a child of its own.
   if (word === 'chaos-guard' && process.send) return (await import('./chaos/guard.ts')).runGuard();
-  const { runProgram } = await import('./program/run-program.ts');
+  const { runProgram } = await import('./run-program.ts');
   const code = await runProgram(process.argv);
   // `up` saves its code cache when the cluster is ready. With `--detach` another process does, and this one has run little.
   if (code === 0 && word !== 'up') saveCodeCache();

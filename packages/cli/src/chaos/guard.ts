@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { OperatingError, type Timer, systemClock, timeoutSignal } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { type KnownProcess, packageFiles, signalProcess } from '@flotilla/cluster';
-import { withClient } from '../commands/with-client.ts';
+import { withClient } from '../cluster-choice/with-client.ts';
 import { deleteNamespace } from './namespace.ts';
 
 interface Leftovers {

@@ -9,7 +9,7 @@ import {
   findHeldElection,
   leaderRoles,
 } from '@flotilla/cluster/observe';
-import { ownCommand } from '../terminal/hints.ts';
+import { ownCommand } from '../cluster-choice/hints.ts';
 
 export type Fault = 'kill' | 'pause';
 

@@ -1,0 +1,77 @@
+/** `flotilla addons list`, `enable` and `disable`. Each returns what to print. */
+import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import {
+  addonSettings,
+  configMaps,
+  customResourceDefinitions,
+  isAddonEnabled,
+  registryHostOf,
+  registryHosting,
+} from '@flotilla/api';
+import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { addons, stateDirectoryAt } from '@flotilla/cluster';
+import { textTable } from '../terminal/text-table.ts';
+import { withClient } from '../cluster-choice/with-client.ts';
+
+const startTimeoutMs = 120_000;
+
+export function list(kubeconfig: string): Promise<string> {
+  return withClient(kubeconfig, async (api) => {
+    const settings = await unlessNotFound(api.resource(configMaps).get(addonSettings));
+    const rows = addons.map(async (addon) => {
+      const isEnabled = isAddonEnabled(addon, settings);
+      const host = isEnabled && addon.name === 'registry' ? await registryHost(api) : undefined;
+      return [addon.name, isEnabled ? 'enabled' : 'disabled', addon.summary + (host ? `, at ${host}` : '')];
+    });
+    return textTable([['NAME', 'STATUS', 'DESCRIPTION'], ...(await Promise.all(rows))]);
+  });
+}
+
+/** Waits until the next command can use what was enabled. @throws OperatingError `ADDON_DISABLED` */
+export function set(kubeconfig: string, names: readonly string[], to: 'enabled' | 'disabled'): Promise<string> {
+  const enabled = to === 'enabled' ? names : [];
+  if (enabled.includes('registry')) checkRegistryRuns(kubeconfig);
+  return withClient(kubeconfig, async (api) => {
+    await setAddons(api, names, to);
+    for (const { name, definition } of addons)
+      if (definition && enabled.includes(name)) await untilServed(definition, () => established(api, definition));
+    const lines = names.map((name) => `add-on ${name} is ${to}`);
+    if (enabled.includes('registry')) {
+      const host = await untilServed('the registry', () => registryHost(api));
+      lines.push(`push images as ${host}/NAME:TAG (plain HTTP, no login), and use that name in pods`);
+    }
+    return lines.join('\n');
+  });
+}
+
+function checkRegistryRuns(kubeconfig: string): void {
+  if (process.platform === 'linux' && !existsSync(stateDirectoryAt(dirname(resolve(kubeconfig))).machine)) return;
+  throw new OperatingError(
+    'ADDON_DISABLED',
+    'the registry add-on is for `flotilla up` on Linux; on a server, `flotilla image build` and `load` share an image with all machines',
+  );
+}
+
+async function registryHost(api: ApiClient): Promise<string | undefined> {
+  return registryHostOf(await unlessNotFound(api.resource(configMaps).get(registryHosting)));
+}
+
+async function established(api: ApiClient, name: string): Promise<object | undefined> {
+  const definition = await unlessNotFound(api.resource(customResourceDefinitions).get({ name }));
+  return definition?.status?.conditions?.find((one) => one.type === 'Established' && one.status === 'True');
+}
+
+async function untilServed<T>(what: string, find: () => Promise<T | undefined>): Promise<T> {
+  const deadlineMs = systemClock.monotonicMs() + startTimeoutMs;
+  while (systemClock.monotonicMs() < deadlineMs) {
+    const found = await find();
+    if (found !== undefined) return found;
+    await sleep(systemClock, 200);
+  }
+  throw new OperatingError(
+    'ADDON_DISABLED',
+    `the add-on is enabled, but ${what} is not served: see \`flotilla status\``,
+  );
+}

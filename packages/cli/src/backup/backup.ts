@@ -1,0 +1,112 @@
+/** `flotilla backup`, `restore`, `recover` and `snapshot`. */
+import { resolve } from 'node:path';
+import * as maintenance from '@flotilla/cluster/maintenance';
+import { readPassphrase } from '../terminal/passphrase.ts';
+import { textTable } from '../terminal/text-table.ts';
+import { sizeText, timeText } from '../terminal/units.ts';
+import {
+  type ServiceFlags,
+  type SetUpFlags,
+  type StateFlags,
+  machineContext,
+  machineFlags,
+  nextSteps,
+  withService,
+} from '../machine/machine.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+import { withClient } from '../cluster-choice/with-client.ts';
+
+export interface PassphraseFlags {
+  readonly passphraseFile?: string;
+}
+
+export interface RecoverFlags extends ServiceFlags {
+  readonly snapshot?: string;
+  readonly force?: boolean;
+}
+
+export interface ScheduleFlags extends StateFlags {
+  readonly interval?: string;
+  readonly retention?: string;
+}
+
+export async function backup(
+  named: string | undefined,
+  flags: StateFlags & PassphraseFlags,
+  program: ProgramContext,
+): Promise<void> {
+  const context = machineContext(flags, program);
+  const file = resolve(named ?? `flotilla-${timeText(context.clock.wallMs()).replaceAll(':', '-')}.tar.age`);
+  await maintenance.takeBackup(file, () => readPassphrase({ file: flags.passphraseFile, isNew: true }), context);
+  program.screen.write(
+    `The backup is ${file}. Keep it on another machine. It does not have the data of volumes, or images: \`flotilla backup schedule\` backs those up.\n`,
+  );
+}
+
+export function restore(file: string, flags: SetUpFlags & PassphraseFlags, program: ProgramContext): Promise<void> {
+  const passphrase = () => readPassphrase({ file: flags.passphraseFile, isNew: false });
+  return withService(flags, program, async (options) => {
+    const restored = await maintenance.restoreCluster({ ...machineFlags(flags), file, passphrase }, options);
+    const images = 'A backup has no images: run `flotilla image load` again for those that `flotilla image ls` lists.';
+    const lost = restored.backup ? [...aftermath(`after ${restored.backup.takenAt}`), images] : [];
+    return [...lost, ...nextSteps(restored, options)];
+  });
+}
+
+export function recover(flags: RecoverFlags, program: ProgramContext): Promise<void> {
+  return withService(flags, program, async (options) => {
+    const { revision, keptIn } = await maintenance.recoverCluster(
+      { snapshot: flags.snapshot, force: flags.force ?? false },
+      options,
+    );
+    const which = flags.snapshot === undefined ? 'that this server had not received' : 'after the snapshot';
+    return [
+      ...aftermath(`${which} (after revision ${revision})`),
+      '',
+      `The cluster is recovered, with this server alone.${keptIn === undefined ? '' : ` Its old data is in ${keptIn}.`}`,
+    ];
+  });
+}
+
+export function aftermath(which: string, { areOldNodesRemoved = false } = {}): readonly string[] {
+  return [
+    '',
+    `All changes ${which} are lost, revocations included:`,
+    '  - nodes that were removed, tokens that were revoked and permissions that were withdrawn since are valid again;',
+    '  - nodes that joined or changed their key since are refused until they join again.',
+    ...(areOldNodesRemoved
+      ? [
+          'The old machines are refused. One that is to serve again needs `flotilla leave --force`, and then joins like a new one.',
+        ]
+      : [
+          "Workers keep their pods. They return by themselves if they know this server's address, and else by `flotilla join`.",
+          'The other servers are refused: run `flotilla node remove NAME` here, and `flotilla leave --force` on them before they join again.',
+        ]),
+  ];
+}
+
+export function listSnapshots(flags: StateFlags, program: ProgramContext): void {
+  const { state } = machineContext(flags, program);
+  maintenance.requireMember(state);
+  const rows = maintenance
+    .listSnapshots(state.snapshots)
+    .map(({ file, takenMs, sizeBytes }) => [timeText(takenMs), sizeText(sizeBytes), file]);
+  program.screen.write(`${rows.length === 0 ? 'No snapshots yet' : textTable([['TAKEN', 'SIZE', 'FILE'], ...rows])}\n`);
+}
+
+export async function saveSnapshot(flags: StateFlags, program: ProgramContext): Promise<void> {
+  program.screen.write(`${await maintenance.takeSnapshot(machineContext(flags, program))}\n`);
+}
+
+export async function schedule(flags: ScheduleFlags, program: ProgramContext): Promise<void> {
+  const { state, signal } = machineContext(flags, program);
+  maintenance.requireMember(state);
+  const { interval, retention } = await withClient(state.kubeconfig, (api) =>
+    maintenance.changeSchedule(api, flags, signal),
+  );
+  program.screen.write(
+    interval === '0'
+      ? 'Scheduled snapshots are off.\n'
+      : `Each server takes a snapshot every ${interval}, and keeps ${retention}.\n`,
+  );
+}

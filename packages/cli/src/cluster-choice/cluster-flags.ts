@@ -1,0 +1,65 @@
+/** The flags that choose a cluster, and the credential for it. */
+import { type Command, Option } from 'commander';
+import { OperatingError } from '@flotilla/base';
+import { contextNamespace } from '@flotilla/base/kubeconfig';
+import { configFileOf } from '@flotilla/cluster';
+import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
+import { nearestStateBase } from './project.ts';
+
+export interface KubeFlags extends ClusterChoice {
+  readonly kubeconfig?: string;
+  readonly namespace: string;
+}
+
+export function withState(command: Command): Command {
+  const option = new Option(
+    '--state-dir <directory>',
+    "directory that holds the clusters' state; PROJECT/.flotilla stands for that project's clusters",
+  );
+  return command.addOption(option.default(nearestStateBase, "the nearest project's, below $XDG_STATE_HOME/flotilla"));
+}
+
+export function withChoice(command: Command): Command {
+  return withState(command)
+    .option('--config <file>', 'select the cluster by its config', configFileOf)
+    .option('--cluster <name>', 'select the cluster by name (default: the running cluster)');
+}
+
+/** For the commands that go with `up --name`. */
+export function withNamedChoice(command: Command): Command {
+  return withChoice(command)
+    .option('--name <name>', 'the same as --cluster')
+    .on('option:name', (name: string) => command.setOptionValue('cluster', name));
+}
+
+/** For the commands that also take the cluster's name as their argument. */
+export function withNameArgument(command: Command): Command {
+  return withNamedChoice(command)
+    .argument('[name]', 'the same as --cluster')
+    .hook('preAction', () => {
+      const [name] = command.args;
+      const { cluster = name } = command.opts<ClusterChoice>();
+      if (name !== undefined && name !== cluster)
+        throw new OperatingError('INVALID_OPTIONS', `name one cluster, not both ${name} and ${cluster}`);
+      command.setOptionValue('cluster', cluster);
+    });
+}
+
+export function withKube(command: Command): Command {
+  return withChoice(command)
+    .option('--kubeconfig <file>', 'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)')
+    .addOption(new Option('-n, --namespace <name>', 'namespace').default('default', "that of the kubeconfig's context"))
+    .hook('preAction', useContextNamespace);
+}
+
+async function useContextNamespace(command: Command): Promise<void> {
+  const flags = command.opts<KubeFlags>();
+  if (command.getOptionValueSource('namespace') !== 'default' && flags.namespace !== '') return;
+  try {
+    const namespace = await contextNamespace(chooseKubeconfig({ ...flags, env: process.env }));
+    command.setOptionValue('namespace', namespace ?? 'default');
+  } catch (error) {
+    // The command reports that itself, if it needs a cluster.
+    if (!(error instanceof OperatingError)) throw error;
+  }
+}

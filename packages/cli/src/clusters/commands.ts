@@ -1,0 +1,99 @@
+/** The flags of `flotilla clusters`. */
+import type { Command } from 'commander';
+import { chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
+import type { InviteFlags, JoinFlags, LeaveFlags, Session } from './clusters.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+import { type KubeFlags, withChoice } from '../cluster-choice/cluster-flags.ts';
+
+const example = `
+Example:
+  parent$ flotilla clusters invite
+  child$  flotilla clusters join STRING --name shop-7 --label region=north
+  parent$ flotilla clusters kubeconfig shop-7 > shop-7.json
+  parent$ kubectl --kubeconfig shop-7.json get nodes`;
+
+export function addClustersCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+  const load = () => import('./clusters.ts');
+  const run = async (
+    flags: KubeFlags,
+    use: (commands: Awaited<ReturnType<typeof load>>, session: Session) => Promise<void>,
+  ) => {
+    const commands = await load();
+    const context = {
+      kubeconfig: chooseKubeconfig({ ...flags, env }),
+      signal,
+      say: (line: string) => screen.write(`${line}\n`),
+    };
+    await commands.withSession(context, (session) => use(commands, session));
+  };
+  const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
+  const clusters = program
+    .command('clusters')
+    .description('join other clusters to this one, visit them and deploy to them')
+    .addHelpText('after', example);
+  const command = (usage: string, description: string): Command =>
+    withChoice(clusters.command(usage).description(description)).option(
+      '--kubeconfig <file>',
+      'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)',
+    );
+
+  clusters.commandsGroup('In the parent:');
+  command('invite', 'enable the multicluster add-on, and print the command with which children join')
+    .option('--ttl <duration>', 'time until the invitation expires', '1h')
+    .option(
+      '--server <host:port>',
+      'address at which children reach the API; may be repeated (default: all API servers)',
+      gather,
+    )
+    .action((flags: KubeFlags & InviteFlags) => run(flags, ({ invite }, session) => invite(session, flags)));
+  command('list', 'list the children').action((flags: KubeFlags) => run(flags, ({ list }, session) => list(session)));
+  command(
+    'kubeconfig <name>',
+    'print a kubeconfig that reaches a child through the parent, with your credential',
+  ).action((name: string, flags: KubeFlags) =>
+    run(flags, ({ printKubeconfig }, session) => printKubeconfig(session, name)),
+  );
+  const manifestVerbs = [
+    [
+      'apply',
+      'store objects as templates for the children; Subscriptions, overrides and charts are applied as they are',
+    ],
+    ['delete', 'delete what `apply` has stored'],
+  ] as const;
+  for (const [verb, description] of manifestVerbs) {
+    command(verb, description)
+      .requiredOption('-f, --filename <file>', 'manifest file or directory; - for standard input')
+      .option('-n, --namespace <name>', 'namespace of the objects that name none', 'default')
+      .action((flags: KubeFlags & { filename: string }) =>
+        run(flags, ({ change }, session) => change(session, verb, flags)),
+      );
+  }
+  command('remove <name>', 'remove a child and revoke its credential; it keeps running what it has').action(
+    (name: string, flags: KubeFlags) => run(flags, ({ remove }, session) => remove(session, name)),
+  );
+
+  clusters.commandsGroup('In a child:');
+  command('join <invitation>', 'join a parent, which can then deploy anything to this cluster')
+    .requiredOption(
+      '--name <name>',
+      "this cluster's name in the parent: up to 30 lowercase letters, digits and hyphens",
+    )
+    .option('--label <key=value>', 'label by which Subscriptions select this cluster; may be repeated', gather)
+    .option(
+      '--admin-role <name>',
+      "ClusterRole of the parent's administrators when they visit, or `none`",
+      'cluster-admin',
+    )
+    .option('--id <uuid>', 'cluster ID, for manifests that name one (default: random)')
+    .option('--parent-namespace <name>', "this cluster's namespace in the parent, for manifests that name one")
+    .action((invitation: string, flags: KubeFlags & JoinFlags) =>
+      run(flags, ({ join }, session) => join(session, invitation, flags)),
+    );
+  command('agent', 'run the agent of a child that is not a Flotilla cluster, until Ctrl-C').action((flags: KubeFlags) =>
+    run(flags, ({ agent }, session) => agent(session)),
+  );
+  command('leave', 'leave the parent; what it has deployed keeps running')
+    .option('--remove-work', 'also delete all that the parent has deployed')
+    .option('--force', "leave without telling the parent, if it can't be reached")
+    .action((flags: KubeFlags & LeaveFlags) => run(flags, ({ leave }, session) => leave(session, flags)));
+}

@@ -1,0 +1,26 @@
+/** `flotilla dashboard`. */
+import { once } from 'node:events';
+import { OperatingError } from '@flotilla/base';
+import type { Command } from 'commander';
+import { chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
+import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+
+export function addDashboardCommand(program: Command, { screen, env, signal }: ProgramContext): void {
+  withKube(program.command('dashboard'))
+    .description('serve the dashboard, with the permissions of your kubeconfig')
+    .option('--port <number>', 'port on 127.0.0.1; 0 picks a free port', '0')
+    .action(async (flags: KubeFlags & { port: string }, command: Command) => {
+      const { startDashboardProxy, whyUnavailable } = await import('./dashboard-proxy.ts');
+      const proxy = await startDashboardProxy(chooseKubeconfig({ ...flags, env }), Number(flags.port));
+      const problem = await whyUnavailable(proxy);
+      if (problem !== undefined) {
+        proxy.close();
+        throw new OperatingError('DASHBOARD_UNUSABLE', problem);
+      }
+      const place = command.getOptionValueSource('namespace') === 'cli' ? `#/?namespace=${flags.namespace}` : '';
+      screen.write(`${proxy.link}${place}\n\nThe link has your rights: keep it to yourself. Ctrl-C ends it.\n`);
+      if (!signal.aborted) await once(signal, 'abort');
+      proxy.close();
+    });
+}

@@ -1,0 +1,145 @@
+/**
+ * Serves the dashboard to a browser. A browser has neither the cluster's CA nor the user's certificate, so this
+ * proxy on loopback forwards its requests to the API server, with the credential of a kubeconfig.
+ *
+ * Every user of the machine and every web page can reach loopback. So each path begins with a secret that only the link
+ * has. A cookie would not be safe: browsers send it to all ports of a host, those of pods too.
+ */
+import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { once } from 'node:events';
+import {
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type ServerResponse,
+  createServer,
+  get,
+} from 'node:http';
+import { Agent, request as httpsRequest } from 'node:https';
+import type { AddressInfo, Socket } from 'node:net';
+import { OperatingError, limitConnections, messageOf, timeoutSignal, readTail } from '@flotilla/base';
+import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
+import { ownCommand } from '../cluster-choice/hints.ts';
+
+export interface DashboardProxy {
+  /** The address of the dashboard. Anybody on this machine who knows it has the rights of the kubeconfig, until `close`. */
+  readonly link: string;
+  close(): void;
+}
+
+const requestHeaders = /^(accept|content-type|content-length|if-none-match|user-agent|sec-websocket-.*)$/;
+const responseHeaders = /^(content-type|content-length|cache-control|etag|warning|sec-websocket-.*)$/;
+const upgradeHeaders = { connection: 'Upgrade', upgrade: 'websocket' };
+
+/**
+ * @param port on 127.0.0.1. Default: any free one.
+ * @throws OperatingError `DASHBOARD_UNUSABLE`, and those of `loadKubeconfig`.
+ */
+export async function startDashboardProxy(kubeconfig: string, port = 0): Promise<DashboardProxy> {
+  const access = await loadKubeconfig(kubeconfig);
+  const { server: apiServer, tls, token } = access;
+  if (!apiServer.startsWith('https://'))
+    throw new OperatingError('DASHBOARD_UNUSABLE', `the server of ${kubeconfig} must begin with https://`);
+  if (new URL(apiServer).pathname !== '/')
+    throw new OperatingError('DASHBOARD_UNUSABLE', `the server of ${kubeconfig} must have no path`);
+  const agent = new Agent({
+    keepAlive: true,
+    ca: tls?.ca,
+    cert: tls?.cert,
+    key: tls?.key,
+    ...(tls?.serverName && { servername: tls.serverName }),
+  });
+  const prefix = `/${randomBytes(16).toString('base64url')}/`;
+
+  /** Begins the same request at the API server; undefined for a request without the secret. */
+  const forward = ({ url = '', method, headers }: IncomingMessage, more = {}): ClientRequest | undefined => {
+    if (!timingSafeEqual(Buffer.from(url.slice(0, prefix.length).padEnd(prefix.length), 'latin1'), Buffer.from(prefix)))
+      return undefined;
+    const sent = { ...chosen(headers, requestHeaders), ...more, ...(token && { authorization: `Bearer ${token}` }) };
+    return httpsRequest(apiServer, { agent, method, path: url.slice(prefix.length - 1), headers: sent });
+  };
+
+  const server = createServer((request, response) => {
+    const call = forward(request);
+    if (call) relayResponse(request.pipe(call), response);
+    else
+      refuse(response, 403, `This link is not valid, or not any more. \`${ownCommand} dashboard\` prints a new one.`);
+  });
+  server.on('upgrade', (request: IncomingMessage, socket: Socket) => {
+    socket.on('error', () => socket.destroy());
+    const call = forward(request, upgradeHeaders);
+    if (call) relayWebSocket(call.end(), socket);
+    else socket.destroy();
+  });
+  const connections = limitConnections(server, { name: 'dashboard', isProxy: true });
+
+  try {
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+  } catch (cause) {
+    throw new OperatingError(
+      'DASHBOARD_UNUSABLE',
+      `the dashboard can't listen (${messageOf(cause)}): choose another --port`,
+      { cause },
+    );
+  }
+  const renewals = followKubeconfig(kubeconfig, access, (credential) => Object.assign(agent.options, credential));
+  return {
+    link: `http://127.0.0.1:${(server.address() as AddressInfo).port}${prefix}dashboard/`,
+    close() {
+      renewals?.cancel();
+      server.close();
+      connections.destroyAll();
+      agent.destroy();
+    },
+  };
+}
+
+/** The API server's reason for not serving the dashboard, such as a disabled add-on. Undefined if it serves, or does not answer. */
+export function whyUnavailable({ link }: DashboardProxy): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    get(link, { agent: false, signal: timeoutSignal(3_000) }, (answer) =>
+      resolve(answer.statusCode === 503 ? readTail(answer) : void answer.resume()),
+    ).on('error', () => resolve(undefined));
+  });
+}
+
+function chosen(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeaders {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => names.test(name)));
+}
+
+function refuse(response: ServerResponse, code: number, sentence: string): void {
+  if (response.headersSent) response.destroy();
+  else response.writeHead(code, { 'content-type': 'text/plain; charset=utf-8' }).end(sentence);
+}
+
+function relayResponse(call: ClientRequest, response: ServerResponse): void {
+  response.on('close', () => call.destroy());
+  call.on('error', (error) => refuse(response, 502, `The API server does not answer: ${error.message}`));
+  call.on('response', (answer) => {
+    // Pods answer through the API server's proxy too. Their pages must run no script here, where it could read the secret.
+    const ownPolicy = call.path === '/dashboard/' ? answer.headers['content-security-policy']?.toString() : undefined;
+    response.writeHead(answer.statusCode ?? 502, {
+      ...chosen(answer.headers, responseHeaders),
+      'content-security-policy': ownPolicy ?? "default-src 'none'; sandbox",
+      'referrer-policy': 'no-referrer',
+      'x-content-type-options': 'nosniff',
+    });
+    answer.on('error', () => response.destroy()).pipe(response);
+  });
+}
+
+/** A rejection just ends the connection: browsers do not show the reason to a page. */
+function relayWebSocket(call: ClientRequest, browser: Socket): void {
+  const end = (): void => void browser.destroy();
+  browser.on('close', () => call.destroy());
+  call.on('error', end).on('response', end);
+  call.on('upgrade', (answer, server, head) => {
+    const fields = Object.entries({ ...chosen(answer.headers, responseHeaders), ...upgradeHeaders });
+    browser.write(
+      `HTTP/1.1 101 Switching Protocols\r\n${fields.map((field) => field.join(': ')).join('\r\n')}\r\n\r\n`,
+    );
+    browser.write(head);
+    browser.on('close', () => server.destroy());
+    server.on('error', end).pipe(browser).pipe(server);
+  });
+}

@@ -1,0 +1,104 @@
+/** `flotilla endpoints`: prints what a gRPC client needs to reach the store and the API server as the administrator. */
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import {
+  type RunningCluster,
+  type StateDirectory,
+  certificateFiles,
+  packageFiles,
+  readRunning,
+  shellExports,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
+import { type ClusterChoice, chooseMachine, chooseRunning } from '../cluster-choice/choose-cluster.ts';
+
+export interface EndpointsFlags extends ClusterChoice {
+  readonly output: 'env' | 'json';
+}
+
+/** How to reach one gRPC service. The four TLS fields are absent if it speaks plain text. */
+interface ServiceAccess {
+  /** `host:port`. */
+  readonly endpoint: string;
+  /** A name in the server's certificate. TLS does not allow an IP address as the server name. */
+  readonly serverName?: string | undefined;
+  readonly caCert?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+interface Endpoints {
+  readonly protoDir: string;
+  readonly api: ServiceAccess;
+  /** `endpoints` lists all members, and `endpoint` is the first of them. */
+  readonly store: ServiceAccess & { readonly endpoints: readonly string[] };
+}
+
+/** Every serving certificate that Flotilla issues for a store or an API server includes this name. */
+const ownServerName = 'localhost';
+
+/** @throws OperatingError `NOT_UP`, `NOT_A_SERVER`, `AMBIGUOUS_CLUSTER`, `MACHINE_HIDDEN` */
+export function endpointsText(flags: EndpointsFlags): string {
+  const machine = chooseMachine(flags);
+  const running = machine ? readRunningServer(machine) : chooseRunning(flags);
+  const endpoints = describeEndpoints(running, machine ?? stateDirectoryAt(dirname(running.kubeconfig)));
+  return flags.output === 'json' ? `${JSON.stringify(endpoints, undefined, 2)}\n` : formatExports(endpoints);
+}
+
+function readRunningServer(state: StateDirectory): RunningCluster {
+  if (!existsSync(state.kubeconfig))
+    throw new OperatingError('NOT_A_SERVER', "a worker has no administrator's certificates: run this on a server");
+  const running = readRunning(state.running);
+  if (running) return running;
+  throw new OperatingError('NOT_UP', 'Flotilla is not running on this server: `flotilla status` says how to start it');
+}
+
+function describeEndpoints(running: RunningCluster, state: StateDirectory): Endpoints {
+  const { server, brainEndpoints, storeCredential } = running;
+  const admin = certificateFiles(state.pki, 'admin');
+  const members = brainEndpoints.map(withoutScheme);
+  const [firstMember = ''] = members;
+  const isOwnStore = storeCredential !== undefined && dirname(storeCredential.authority) === state.storePki;
+  return {
+    protoDir: packageFiles.proto,
+    api: {
+      endpoint: withoutScheme(server),
+      serverName: ownServerName,
+      caCert: certificateFiles(state.pki, 'ca').certificate,
+      cert: admin.certificate,
+      key: admin.key,
+    },
+    store: {
+      endpoint: firstMember,
+      endpoints: members,
+      ...(storeCredential && {
+        serverName: isOwnStore ? ownServerName : firstMember.replace(/:\d+$/, ''),
+        caCert: storeCredential.authority,
+        cert: storeCredential.certificate,
+        key: storeCredential.key,
+      }),
+    },
+  };
+}
+
+function withoutScheme(url: string): string {
+  return url.replace(/^https?:\/\//, '');
+}
+
+function formatExports({ protoDir, api, store }: Endpoints): string {
+  const serviceVariables = (prefix: string, access: ServiceAccess) => ({
+    [`${prefix}_ENDPOINT`]: access.endpoint,
+    [`${prefix}_SERVER_NAME`]: access.serverName,
+    [`${prefix}_CACERT`]: access.caCert,
+    [`${prefix}_CERT`]: access.cert,
+    [`${prefix}_KEY`]: access.key,
+  });
+  const variables = {
+    FLOTILLA_PROTO_DIR: protoDir,
+    ...serviceVariables('FLOTILLA_API', api),
+    FLOTILLA_STORE_ENDPOINTS: store.endpoints.join(','),
+    ...serviceVariables('FLOTILLA_STORE', store),
+  };
+  return shellExports(variables);
+}

@@ -1,0 +1,128 @@
+/** `flotilla image build`: builds an image where the nodes find it, and rolls the workloads that use its tags. */
+import { readFileSync } from 'node:fs';
+// oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
+import { text } from 'node:stream/consumers';
+import { OperatingError, messageOf, systemClock } from '@flotilla/base';
+import { type BuildRequest, type BuiltImage, build, pruneBuildCache } from '@flotilla/oci/build';
+import { runningClusters } from '../cluster-choice/choose-cluster.ts';
+import {
+  type ImageContext,
+  type ImageFlags,
+  adoptShared,
+  authFor,
+  megabytes,
+  publish,
+  serverOf,
+  withImages,
+  withRegistries,
+} from './image.ts';
+
+export interface BuildFlags extends ImageFlags, Pick<BuildRequest, 'target' | 'platform' | 'pull' | 'network'> {
+  readonly tag?: readonly string[];
+  readonly file?: string;
+  readonly buildArg?: readonly string[];
+  readonly label?: readonly string[];
+  readonly secret?: readonly string[];
+  readonly cache: boolean;
+}
+
+export async function runBuild(directory: string, flags: BuildFlags, context: ImageContext): Promise<void> {
+  const { tag: tags = [], file, buildArg = [], label = [], secret = [] } = flags;
+  const request: BuildRequest = {
+    ...flags,
+    context: directory,
+    ...(file === '-' ? { dockerfileText: await text(process.stdin) } : { dockerfile: file }),
+    tags,
+    args: parsePairs(buildArg, context.env),
+    labels: parsePairs(
+      label.map((one) => (one.includes('=') ? one : `${one}=`)),
+      {},
+    ),
+    secrets: Object.fromEntries(secret.map((one) => readSecret(one, context.env))),
+    noCache: !flags.cache,
+  };
+  const image = await buildImage(flags, request, context);
+  const server = serverOf(flags, context);
+  if (!server && tags.length > 0 && image.names.every((name) => name.endsWith(':latest')))
+    context.report('a pod asks a registry for the tag latest: use another tag, or imagePullPolicy: IfNotPresent');
+  // The nodes of a cluster use the default store, so an image in another one concerns none.
+  const kubeconfigs = server
+    ? [server.state.kubeconfig]
+    : flags.imageDir === undefined
+      ? runningClusters({ ...flags, env: context.env }).map(({ kubeconfig }) => kubeconfig)
+      : [];
+  for (const kubeconfig of tags.length > 0 ? kubeconfigs : []) {
+    const { rollUsersOf } = await import('./image-rollout.ts');
+    await rollUsersOf(image, { kubeconfig, isShared: server !== undefined, report: context.report });
+  }
+}
+
+/** Builds into this machine's store. On a server it also shares the image with all machines. */
+export function buildImage(flags: ImageFlags, request: BuildRequest, context: ImageContext): Promise<BuiltImage> {
+  const { report, signal } = context;
+  const server = serverOf(flags, context);
+  return withImages(withRegistries(flags, context), async (library) => {
+    const image = await build(request, {
+      library,
+      async provideImage(name, { pull }) {
+        if (await adoptShared(server, library, name)) return;
+        if (pull || !library.find(name)) await library.pull(name, { auth: authFor(name), signal });
+      },
+      async openRunner() {
+        const { openBuildSandbox } = await import('@flotilla/cluster/build-sandbox');
+        return openBuildSandbox({ clock: systemClock, report });
+      },
+      report,
+      clock: systemClock,
+      signal,
+    });
+    const lines = request.tags.length === 0 ? [] : await publish(flags, context, { library, names: image.names });
+    for (const line of lines) report(`built ${line}`);
+    return image;
+  });
+}
+
+/** Removes the unused images without a tag, or with `all` every unused one. Returns how much of the layers it has freed. */
+export function pruneImages(flags: ImageFlags & { readonly all?: boolean }, { report }: ImageContext): Promise<string> {
+  return withImages(flags, async ({ store, list }) => {
+    const before = store.usedBytes();
+    const unused = list().filter(({ pinned, repo_tags: tags }) => !pinned && (flags.all === true || tags.length === 0));
+    for (const name of unused.flatMap((image) => [...image.repo_tags, ...image.repo_digests])) {
+      store.forget(name);
+      report(`removed ${name}`);
+    }
+    await pruneBuildCache(store);
+    return megabytes(Math.max(0, before - store.usedBytes()));
+  });
+}
+
+/** A name without a value gets that of `fallback`, or is left out. */
+function parsePairs(pairs: readonly string[], fallback: ImageContext['env']): Record<string, string> {
+  return Object.fromEntries(
+    pairs.flatMap((pair) => {
+      const [name = '', value = fallback[name]] = pair.split(/=(.*)/s);
+      return value === undefined ? [] : [[name, value]];
+    }),
+  );
+}
+
+/** As in Docker, a bare id names a variable, or else a file. */
+function readSecret(flag: string, env: ImageContext['env']): readonly [string, Uint8Array] {
+  const fail = (why: string, cause?: unknown): OperatingError =>
+    new OperatingError('INVALID_OPTIONS', `--secret: ${why}`, { cause });
+  const { id, type, source, src = source, env: named, ...others } = parsePairs(flag.split(','), {});
+  if (id === undefined || Object.keys(others).length > 0 || !['file', 'env', undefined].includes(type))
+    throw fail('write id=NAME,src=FILE or id=NAME,env=VARIABLE');
+  const isVariable = type === 'env' || (type === undefined && src === undefined && env[id] !== undefined);
+  const variable = named ?? (isVariable ? (src ?? id) : undefined);
+  if (variable !== undefined) {
+    const value = env[variable];
+    if (value === undefined) throw fail(`the variable ${variable} is not set`);
+    return [id, Buffer.from(value)];
+  }
+  try {
+    return [id, readFileSync(src ?? id)];
+  } catch (error) {
+    throw fail(messageOf(error), error);
+  }
+}

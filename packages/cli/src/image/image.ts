@@ -1,0 +1,217 @@
+/** The commands of `flotilla image`: they list and change the images of this machine, and on a server the cluster's shared ones. */
+import { createWriteStream } from 'node:fs';
+import { pipeline } from 'node:stream/promises';
+import { OperatingError, codeOf, systemClock } from '@flotilla/base';
+import { isServer } from '@flotilla/cluster';
+import type * as machine from '@flotilla/cluster/machine';
+import {
+  type SharedImage,
+  credentialsFor,
+  formatImageName,
+  defaultImageDirectory,
+  type ImageLibrary,
+  openImageLibrary,
+  ownCredentials,
+  parseImageName,
+  readRegistrySettings,
+  writeArchive,
+} from '@flotilla/oci';
+import { textTable } from '../terminal/text-table.ts';
+import {
+  type ClusterChoice,
+  chooseMachine,
+  refuseIfMachineIsHidden,
+  runningClusters,
+} from '../cluster-choice/choose-cluster.ts';
+
+export interface ImageFlags extends ClusterChoice {
+  readonly imageDir?: string;
+  readonly registries?: string | undefined;
+}
+
+/** The dependencies of an image command. */
+export type ImageContext = Pick<MachineContext, 'env' | 'signal' | 'report'>;
+
+type MachineContext = Parameters<typeof machine.shareImages>[0];
+
+/** Only a server needs this code, which takes longer to load than a build from the cache. */
+const loadMachine = () => import('@flotilla/cluster/machine');
+
+const shareImages: typeof machine.shareImages = async (...args) => (await loadMachine()).shareImages(...args);
+
+async function sharedBy(server: MachineContext | undefined): Promise<readonly SharedImage[]> {
+  return server ? (await loadMachine()).listSharedImages(server) : [];
+}
+
+/** Defined on a server of `flotilla init` or `join`, unless the flags name a store. */
+export function serverOf(flags: ImageFlags, context: ImageContext): MachineContext | undefined {
+  if (flags.imageDir !== undefined) return undefined;
+  refuseIfMachineIsHidden(flags);
+  const state = chooseMachine(flags);
+  return state && isServer(state) ? { ...context, state, clock: systemClock } : undefined;
+}
+
+export async function listImages(flags: ImageFlags, context: ImageContext): Promise<string> {
+  const server = serverOf(flags, context);
+  const shared = await sharedBy(server);
+  const local = await withImages(flags, ({ list }) => Promise.resolve(list()));
+  const own = local.flatMap(({ repo_tags: tags, repo_digests: digests, ...image }) =>
+    // An image without a tag is listed by its digest.
+    (tags.length > 0 ? tags : digests).map((name) => ({ ...image, name })),
+  );
+  const isShared = ({ name, id }: Pick<SharedImage, 'name' | 'id'>) =>
+    shared.some((one) => one.name === name && one.id === id);
+  const rows = [...shared, ...own.filter((one) => !isShared(one))]
+    .sort((a, b) => a.name.localeCompare(b.name))
+    .map((image) => {
+      const isUsed = local.some(({ id, pinned }) => pinned && id === image.id);
+      const answers = [isUsed, ...(server ? [isShared(image)] : [])].map((answer) => (answer ? 'yes' : 'no'));
+      return [image.name, shortId(image.id), megabytes(image.size), ...answers];
+    });
+  return textTable([['IMAGE', 'ID', 'SIZE', 'IN USE', ...(server ? ['SHARED'] : [])], ...rows]);
+}
+
+/** Returns a line for each image in the file. */
+export async function loadArchive(
+  flags: ImageFlags & { readonly name?: string },
+  file: string,
+  context: ImageContext,
+): Promise<readonly string[]> {
+  const server = serverOf(flags, context);
+  if (file === '-' && process.stdin.isTTY)
+    throw new OperatingError('INVALID_OPTIONS', 'pipe an archive into this command');
+  const source = file === '-' ? process.stdin : file;
+  if (server) return (await shareImages(server, source, flags.name)).map((name) => `loaded ${name} for all machines`);
+  const where = isWorker(flags) ? ' for this machine only; load it on a server for all' : '';
+  return (await withImages(flags, ({ load }) => load(source, flags.name))).map((name) => `loaded ${name}${where}`);
+}
+
+function isWorker(flags: ImageFlags): boolean {
+  return flags.imageDir === undefined && chooseMachine(flags) !== undefined;
+}
+
+/** On a server, shares images of this machine's store. Returns each name, and for which machines it holds. */
+export async function publish(
+  flags: ImageFlags,
+  context: ImageContext,
+  { library, names }: { readonly library: ImageLibrary; readonly names: readonly string[] },
+): Promise<readonly string[]> {
+  const server = serverOf(flags, context);
+  if (server) return (await shareImages(server, library.save(names))).map((name) => `${name} for all machines`);
+  return names.map((name) => (isWorker(flags) ? `${name} for this machine only; do it on a server for all` : name));
+}
+
+/** On a server, copies the shared image of this name into the machine's store. Returns false if none is shared. */
+export async function adoptShared(server: MachineContext | undefined, library: ImageLibrary, image: string) {
+  if (!server) return false;
+  const name = formatImageName(parseImageName(image));
+  const shared = (await sharedBy(server)).find((one) => one.name === name);
+  if (shared && library.find(name)?.image.id !== shared.id) {
+    const { store } = openImageLibrary({ directory: server.state.sharedImages, clock: systemClock });
+    await library.load(writeArchive(store, [shared]));
+  }
+  return shared !== undefined;
+}
+
+/** The new name of a shared image is shared too. */
+export function tagImage(
+  flags: ImageFlags,
+  { image, name }: { readonly image: string; readonly name: string },
+  context: ImageContext,
+): Promise<readonly string[]> {
+  return withImages(flags, async (library) => {
+    const isShared = await adoptShared(serverOf(flags, context), library, image);
+    const names = [await library.tag(image, name)];
+    return isShared ? publish(flags, context, { library, names }) : names;
+  });
+}
+
+export function saveImages(
+  flags: ImageFlags & { readonly output?: string },
+  images: readonly string[],
+  context: ImageContext,
+): Promise<void> {
+  const { output = '-' } = flags;
+  const { signal } = context;
+  return withImages(flags, async (library) => {
+    if (output === '-' && process.stdout.isTTY)
+      throw new OperatingError('INVALID_OPTIONS', 'an archive is not for a terminal: give -o FILE, or redirect it');
+    for (const image of images) await adoptShared(serverOf(flags, context), library, image);
+    const archive = library.save(images);
+    await pipeline(archive, output === '-' ? process.stdout : createWriteStream(output, { mode: 0o600 }), { signal });
+  });
+}
+
+/** Returns the digest in the registry. */
+export function pushImage(flags: ImageFlags, image: string, context: ImageContext): Promise<string> {
+  return withImages(withRegistries(flags, context), async (library) => {
+    await adoptShared(serverOf(flags, context), library, image);
+    return library.push(image, { auth: authFor(image), signal: context.signal, report: context.report });
+  });
+}
+
+/** The credential that `docker login` saved for the image's registry. */
+export function authFor(image: string) {
+  return credentialsFor(parseImageName(image), [ownCredentials()])[0];
+}
+
+export function pullImage(flags: ImageFlags, name: string, context: ImageContext): Promise<string> {
+  return withImages(withRegistries(flags, context), async ({ pull }) =>
+    shortId(await pull(name, { auth: authFor(name), signal: context.signal })),
+  );
+}
+
+/** Without `--registries`, a command reaches registries as the nodes of the running cluster do. */
+export function withRegistries(flags: ImageFlags, { env }: ImageContext): ImageFlags {
+  if ((flags.registries ?? flags.imageDir) !== undefined) return flags;
+  const clusters = runningClusters({ ...flags, env });
+  return { ...flags, registries: clusters.find(({ cluster }) => cluster === (flags.cluster ?? cluster))?.registries };
+}
+
+/** @throws OperatingError `IMAGE_NOT_FOUND`, and then removes none */
+export async function removeImages(flags: ImageFlags, names: readonly string[], context: ImageContext): Promise<void> {
+  const server = serverOf(flags, context);
+  const shared = await sharedBy(server);
+  const sharedAs = (name: string) => shared.filter((one) => one.name === formatImageName(parseImageName(name)));
+  await withImages(flags, async ({ find, list, removeTag }) => {
+    const missing = names.filter((name) => !find(name) && sharedAs(name).length === 0);
+    if (missing.length > 0) throw new OperatingError('IMAGE_NOT_FOUND', `there is no image ${missing.join(', ')}`);
+    if (server)
+      await (
+        await loadMachine()
+      ).unshareImages(
+        server,
+        names.flatMap(sharedAs).map(({ name }) => name),
+      );
+    for (const name of names) {
+      if (list().some(({ id, pinned }) => pinned && id === find(name)?.image.id))
+        context.report(`WARNING: containers use ${name}; the next one must pull it`);
+      await removeTag(name);
+    }
+  });
+}
+
+export async function withImages<T>(
+  { imageDir, registries }: ImageFlags,
+  use: (library: ImageLibrary) => Promise<T>,
+): Promise<T> {
+  const directory = imageDir ?? defaultImageDirectory();
+  const library = openImageLibrary({ directory, registries: readRegistrySettings(registries), clock: systemClock });
+  try {
+    return await use(library);
+  } catch (error) {
+    // Node's own message names the file, which is enough.
+    if (codeOf(error) === undefined || error instanceof OperatingError) throw error;
+    throw new OperatingError('IMAGES_UNUSABLE', (error as Error).message, { cause: error });
+  } finally {
+    await library.close();
+  }
+}
+
+function shortId(id: string): string {
+  return id.replace(/^sha256:/, '').slice(0, 12);
+}
+
+export function megabytes(bytes: number): string {
+  return `${(bytes / 1e6).toFixed(1)} MB`;
+}

@@ -1,0 +1,78 @@
+/** `flotilla destroy`: stops a local cluster, and removes its state. */
+import { realpathSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { OperatingError, messageOf, systemClock } from '@flotilla/base';
+import {
+  type PodWait,
+  type StateDirectory,
+  projectOfCluster,
+  readRunning,
+  releaseProject,
+  removeRegistrations,
+} from '@flotilla/cluster';
+import { destroyState } from '@flotilla/cluster/maintenance';
+import { askYesOrNo } from '../terminal/ask.ts';
+import { ownCommand, pathWord, shellWord, stateFlag } from '../cluster-choice/hints.ts';
+import { refuseConflict } from '../cluster-choice/project-conflicts.ts';
+import { clusterName, describePlace, localClusters, projectPath } from '../cluster-choice/project.ts';
+import { chooseMachine, otherProjectsHint } from '../cluster-choice/choose-cluster.ts';
+import { runDown } from './down.ts';
+
+export interface DestroyOptions {
+  /** Default: the only cluster of `stateDir`. */
+  readonly name: string | undefined;
+  readonly stateDir: string;
+  readonly yes?: boolean;
+}
+
+/** @returns the name of the cluster. @throws OperatingError `NO_CLUSTER`, `PROJECT_CONFLICT`, `AMBIGUOUS_CLUSTER`, `NOT_CONFIRMED`, `STILL_UP` */
+export async function runDestroy(options: DestroyOptions, createPodWait: () => PodWait): Promise<string> {
+  const { stateDir, yes = false } = options;
+  const state = chooseState(options);
+  const cluster = clusterName(state);
+  refuseIfNotAdopted(state, stateDir);
+  if (!yes)
+    await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`);
+  if (readRunning(state.running)) await runDown({ stateDir, cluster }, createPodWait());
+  await removeRegistrations(state).catch((error: unknown) =>
+    process.stderr.write(`Warning: a kubeconfig or a service may still name this cluster: ${messageOf(error)}\n`),
+  );
+  await destroyState(state, systemClock);
+  const project = projectOfCluster(state);
+  if (project) releaseProject(project);
+  return cluster;
+}
+
+/** Only the untrusted pointer connects a renamed project to its clusters, and that is not enough to destroy one. */
+function refuseIfNotAdopted(state: StateDirectory, stateDir: string): void {
+  const [path, recorded] = [projectPath(stateDir), projectOfCluster(state)?.path];
+  if (path === undefined || recorded === undefined || recorded === path) return;
+  const name = shellWord(clusterName(state));
+  const text =
+    `cluster ${name} belongs to ${recorded}, which is gone. If this project was renamed from that, \`${ownCommand} up\` adopts ` +
+    `the cluster. To destroy it as it is: ${ownCommand} destroy ${name}${stateFlag(dirname(state.root))}`;
+  throw new OperatingError('PROJECT_CONFLICT', text);
+}
+
+function chooseState({ name, stateDir }: DestroyOptions): StateDirectory {
+  const all = localClusters(stateDir);
+  const [first, second] = all.filter((one) => name === undefined || clusterName(one) === name);
+  if (first !== undefined && second === undefined) return first;
+  refuseConflict(stateDir);
+  const names = all.map(clusterName).join(', ');
+  if (first !== undefined) {
+    throw new OperatingError('AMBIGUOUS_CLUSTER', `there are several clusters (${names}): name the one to destroy`);
+  }
+  const others = names === '' ? '' : `, only ${names}`;
+  const machine = chooseMachine({ stateDir }) ? '; `flotilla leave` takes this machine out of its cluster' : '';
+  const which = name === undefined ? 'local cluster' : `cluster ${name}`;
+  throw new OperatingError(
+    'NO_CLUSTER',
+    `there is no ${which} in ${describePlace(stateDir)}${others}${machine}${otherProjectsHint(stateDir, name)}`,
+  );
+}
+
+async function confirm(what: string): Promise<void> {
+  if (!process.stdin.isTTY) throw new OperatingError('NOT_CONFIRMED', `this would remove ${what}: confirm with --yes`);
+  if (!(await askYesOrNo(`Remove ${what}?`))) throw new OperatingError('NOT_CONFIRMED', 'nothing was removed');
+}

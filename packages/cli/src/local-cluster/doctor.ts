@@ -1,0 +1,16 @@
+/** `flotilla doctor`: prints what this machine allows, what each lack costs, and what to type. */
+import { OperatingError } from '@flotilla/base';
+import { diagnoseMachine } from '@flotilla/cluster/doctor';
+import type { ProgramContext } from '../terminal/context.ts';
+
+/** @throws OperatingError `SANDBOX_UNAVAILABLE` after the report, if images will not run */
+export async function runDoctor({ screen, env }: ProgramContext): Promise<void> {
+  const { runsImages, findings } = await diagnoseMachine(env);
+  const lines = Object.entries(findings).flatMap(([subject, { found, lack }]) => {
+    const head = `${subject}: ${found.replaceAll(/\s*\n\s*/g, '; ')}`;
+    return lack ? [`!   ${head}`, `    ${lack.cost}`, ...lack.remedy.map((line) => `        ${line}`)] : `ok  ${head}`;
+  });
+  screen.write(`${lines.join('\n')}\n\n`);
+  if (!runsImages) throw new OperatingError('SANDBOX_UNAVAILABLE', 'a cluster starts here, but images will not run');
+  screen.write('Images run on this machine.\n');
+}

@@ -1,0 +1,222 @@
+/** `flotilla up` in the foreground. */
+import { dirname } from 'node:path';
+import {
+  OperatingError,
+  type TaskGroup,
+  createTaskGroup,
+  messageOf,
+  systemClock,
+  systemRandomness,
+} from '@flotilla/base';
+import {
+  AlreadyUpError,
+  type LocalCluster,
+  type Progress,
+  tuneForSupervisor,
+  shellQuote,
+  refreshRegistrations,
+  withLocalCluster,
+  writeLastStart,
+} from '@flotilla/cluster';
+import { readRegistrySettings } from '@flotilla/oci';
+import { saveCodeCache } from '@flotilla/cluster/code-cache';
+import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
+import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
+import type { Interrupts } from '../terminal/pod-wait.ts';
+import { nearestStateBase } from '../cluster-choice/project.ts';
+import { type LiveScreen, type Screen, createLiveScreen } from '../terminal/screen.ts';
+import { flagsToChoose } from '../cluster-choice/choose-cluster.ts';
+import { detachedVariable } from './detached.ts';
+import type { StartRequest } from './request.ts';
+import { serviceSpec } from './service.ts';
+
+export interface UpCommandOptions extends StartRequest, Interrupts {
+  readonly stateDir: string;
+  /** `--nodes`, if it was given. */
+  readonly nodes?: number | undefined;
+  /** A manifest to apply once the cluster is ready. */
+  readonly apply?: string | undefined;
+  readonly screen: Screen;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly signal: AbortSignal;
+  /** Called when the cluster is ready and the user knows what to type. `failure` says why `apply` was rejected. */
+  readonly onReady: (failure?: string) => void;
+}
+
+/** The live view has room for few addresses; `flotilla url` shows the others. */
+const maxUrlsInSight = 3;
+
+export async function runUp(options: UpCommandOptions): Promise<void> {
+  const { config, configFile, stateDir, apply, env, signal } = options;
+  const screen = createLiveScreen(options.screen);
+  // The terminal is restored however the process exits, and before its last error is printed.
+  process.once('uncaughtExceptionMonitor', screen.close).once('exit', screen.close);
+  // The live view would hide the lines about the pods that are stopping.
+  signal.addEventListener('abort', screen.close);
+  // Read the manifest first, so that a mistake in it shows before the cluster starts.
+  const manifests = apply === undefined ? [] : readManifests(apply);
+  const startedMs = systemClock.monotonicMs();
+  const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
+  // A mistake in this file would otherwise show only in a kubelet's log.
+  readRegistrySettings(config.images.registries ?? undefined);
+  // Relative paths in `apiServerFlags` mean the same from every subdirectory.
+  if (stateDir === nearestStateBase) process.chdir(dirname(stateDir));
+  const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
+  const onProgress = (progress: Progress): void =>
+    screen.print(`${seconds().padStart(6)} s  ${progressText(progress)}`);
+  const system = { clock: systemClock, randomness: systemRandomness };
+  const following = createTaskGroup();
+  try {
+    await withLocalCluster(
+      {
+        ...system,
+        config,
+        configFile,
+        stateBase: dirname(options.state.root),
+        resetsNodes: options.resetsNodes,
+        env: { ...env, [detachedVariable]: undefined },
+        signal,
+        killPods: options.claimSecondInterrupt(),
+        killHint: isDetached(env) ? undefined : 'press Ctrl-C again to kill them now',
+        onProgress,
+      },
+      async (cluster) => {
+        writeLastStart(cluster.state, options.start);
+        await refreshRegistrations(serviceSpec(cluster.state, env)).catch((error: unknown) =>
+          screen.print(
+            `Warning: \`list\`, a merged kubeconfig or the service may miss this cluster: ${messageOf(error)}`,
+          ),
+        );
+        const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
+        const how =
+          cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
+        const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
+        // What users have stored, such as a webhook, may reject these. That must not keep the cluster from starting.
+        await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
+          screen.print(`Warning: ${config.initialObjects}: ${messageOf(error)}`),
+        );
+        const failure = await applyTo(cluster, manifests, { tell: screen.print }).then(
+          () => undefined,
+          (error: unknown) => `the cluster is up, but applying ${apply} failed: ${messageOf(error)}`,
+        );
+        const { manifests: folder } = config;
+        if (folder) {
+          following.run('manifests', async (stopped) => {
+            const { followManifestFolder } = await import('./manifest-folder.ts');
+            await followManifestFolder({
+              folder,
+              kubeconfig: cluster.state.kubeconfig,
+              tell: screen.print,
+              onProblem: (problem) => cluster.onProblem('manifests', problem),
+              clock: systemClock,
+              signal: AbortSignal.any([signal, stopped]),
+            });
+          });
+        }
+        await show({ ...cluster, name: config.name, greeting, failure }, { ...options, screen, following });
+      },
+    );
+  } catch (error) {
+    if (!(error instanceof AlreadyUpError)) throw error;
+    const flags = `${stateFlag(stateDir)} --cluster ${config.name}`;
+    const hint = `\`${ownCommand} down${flags}\` stops it, \`${ownCommand} status${flags}\` shows it`;
+    const grow = options.nodes === undefined ? '' : `, \`${ownCommand} node add${flags}\` adds a node`;
+    throw new OperatingError(error.code, `${error.message}: ${hint}${grow}`, { cause: error });
+  } finally {
+    screen.close();
+    await following.close();
+  }
+}
+
+function progressText(progress: Progress): string {
+  if (progress.type === 'ready') return 'ready: elected, serving, and the first write was answered';
+  if (progress.type === 'stopping') return progress.text;
+  if (progress.type === 'runtime') return progress.summary;
+  if (progress.type === 'problem') return `! ${progress.problem}`;
+  const { event, serves } = progress;
+  if (event.type === 'ready') {
+    return `${event.name} is ${event.restarts === 0 ? 'ready' : 'back'}${serves === undefined ? '' : ` on ${serves}`}`;
+  }
+  const again = event.againInMs === undefined ? '' : `; starting it again in ${Math.round(event.againInMs)} ms`;
+  return `${event.name} ${event.how}${again}`;
+}
+
+async function applyTo(
+  { state }: LocalCluster,
+  manifests: readonly Manifest[],
+  options: { readonly tell: (line: string) => void; readonly onlyCreates?: boolean },
+): Promise<void> {
+  if (manifests.length === 0) return;
+  const [{ openKubeConnection }, { applyManifests }] = await Promise.all([
+    import('@flotilla/sdk'),
+    import('../objects/apply.ts'),
+  ]);
+  const connection = await openKubeConnection(state.kubeconfig);
+  await applyManifests(connection, manifests, { namespace: 'default', ...options }).finally(() => connection.close());
+}
+
+interface ShownCluster extends LocalCluster {
+  readonly name: string;
+  readonly greeting: string;
+  readonly failure: string | undefined;
+}
+
+interface ShowOptions extends Omit<UpCommandOptions, 'screen'> {
+  readonly screen: LiveScreen;
+  readonly following: TaskGroup;
+}
+
+/** Prints what to type next, then keeps a live view until the signal is aborted. */
+async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> {
+  const { name, greeting, state, admin, processes } = cluster;
+  const { screen, following, signal } = options;
+  const { followUrls } = await import('../view/urls.ts');
+  const urls = await followUrls(following, {
+    api: admin.api,
+    range: cluster.ranges.loadBalancers,
+    clock: systemClock,
+    print: screen.print,
+  });
+  const steps = nextSteps(cluster, options);
+  const logs = `Logs: ${pathWord(state.root)}/logs`;
+  const { startDashboardProxy } = await import('../dashboard/dashboard-proxy.ts');
+  const proxy = await startDashboardProxy(state.kubeconfig);
+  const dashboard = `Dashboard: ${proxy.link}`;
+  // A service has no parent to tell. `up --service` reads this output as far as the line of the logs.
+  if (cluster.failure && options.env[detachedVariable] === 'service') screen.print(`flotilla: ${cluster.failure}`);
+  screen.print(['', greeting, '', ...steps, '', dashboard, logs].join('\n'));
+  const warnings = cluster.failure === undefined || isDetached(options.env) ? [] : [`! ${cluster.failure}`];
+  for (const warning of warnings) screen.print(warning);
+  options.onReady(cluster.failure);
+  saveCodeCache();
+  const { runLiveView } = await import('../view/live-view.ts');
+  if (processes().some(({ component, pid }) => component === 'apiserver' && pid !== process.pid)) tuneForSupervisor();
+  const frame = () => ({
+    cluster: name,
+    footer: [...warnings, ...urls().slice(0, maxUrlsInSight), dashboard, `${logs}. In another terminal:`, ...steps],
+  });
+  await runLiveView({ admin, screen, frame, processes, clock: systemClock, signal }).finally(proxy.close);
+}
+
+/** Returns the commands to type next, a line each. The live view keeps them in sight, so they are few. */
+export function nextSteps(
+  { name, state }: Pick<ShownCluster, 'name' | 'state'>,
+  { stateDir, env, apply }: Pick<ShowOptions, 'stateDir' | 'env' | 'apply'>,
+): readonly string[] {
+  const flags = flagsToChoose({ cluster: name, stateDir, env });
+  const get = `get ${apply === undefined ? 'nodes' : 'pods'}`;
+  return [
+    // $KUBECONFIG is a list that colons separate.
+    state.kubeconfig.includes(':')
+      ? `kubectl() { command kubectl --kubeconfig ${shellQuote(state.kubeconfig)} "$@"; }`
+      : `export KUBECONFIG=${pathWord(state.kubeconfig, '$PWD/')}`,
+    `kubectl ${get}    # or: ${ownCommand} ${get}${flags}`,
+    ...(apply === undefined ? [`${ownCommand} example | ${ownCommand} apply -f -${flags}    # runs a web server`] : []),
+    `. ${pathWord(state.etcdctl)} && etcdctl endpoint status -w table`,
+    `${ownCommand} down${flags}    # stops everything${isDetached(env) ? '' : ', as Ctrl-C here does'}`,
+  ].map((line) => `    ${line}`);
+}
+
+function isDetached(env: UpCommandOptions['env']): boolean {
+  return env[detachedVariable] !== undefined;
+}

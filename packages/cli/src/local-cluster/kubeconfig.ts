@@ -1,0 +1,51 @@
+/** `flotilla kubeconfig`: prints the administrator's kubeconfig, or merges it into the user's. */
+import { existsSync, readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { delimiter, dirname, join, resolve, sep } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import { contextNameOf, mergeKubeconfig, projectMarker, shellQuote, stateDirectoryAt } from '@flotilla/cluster';
+import { pathWord } from '../cluster-choice/hints.ts';
+import { type ClusterChoice, chooseLocalState, machineKubeconfig } from '../cluster-choice/choose-cluster.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+
+export interface KubeconfigFlags extends ClusterChoice {
+  /** The file to merge into, or true for kubectl's. */
+  readonly merge?: string | true;
+  readonly keepContext?: boolean;
+  /** Prints the file's absolute path instead of its content. */
+  readonly path?: boolean;
+}
+
+export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: ProgramContext): Promise<void> {
+  const { merge, keepContext: keepsContext = false } = flags;
+  const ofMachine = machineKubeconfig(flags);
+  if (merge === undefined) {
+    if (keepsContext) throw new OperatingError('INVALID_OPTIONS', '--keep-context needs --merge');
+    const kubeconfig = ofMachine ?? chooseLocalState(flags).kubeconfig;
+    return screen.writeRaw(flags.path === true ? `${kubeconfig}\n` : readFileSync(kubeconfig, 'utf8'));
+  }
+  if (ofMachine !== undefined) {
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      `--merge is for local clusters: add ${ofMachine} to $KUBECONFIG instead`,
+    );
+  }
+  const state = chooseLocalState(flags);
+  const listed = (env['KUBECONFIG'] ?? '').split(delimiter).flatMap((path) => (path === '' ? [] : resolve(path)));
+  const file =
+    merge === true ? (listed.find((path) => !isGenerated(path)) ?? join(homedir(), '.kube/config')) : resolve(merge);
+  if (isGenerated(file))
+    throw new OperatingError('INVALID_OPTIONS', `${file} is part of a cluster's state: choose another file`);
+  const context = contextNameOf(state);
+  const previous = (await mergeKubeconfig(state, { file, keepsContext })) ?? context;
+  const say = (line: string): void => screen.write(`${line}\n`);
+  say(`Context ${context} is ${keepsContext ? 'now' : 'the current one'} in ${pathWord(file)}.`);
+  if (!keepsContext && previous !== context) say(`To go back: kubectl config use-context ${shellQuote(previous)}`);
+  if (merge === true && listed.length > 0 && !listed.includes(file))
+    say('kubectl reads that file after `unset KUBECONFIG`.');
+}
+
+/** Each start overwrites the kubeconfig in a state directory. Older versions had that in the project. */
+function isGenerated(file: string): boolean {
+  return file.split(sep).includes(projectMarker) || existsSync(stateDirectoryAt(dirname(file)).storePki);
+}

@@ -1,0 +1,201 @@
+/** `flotilla init`, `join`, `resume`, `stop-pods`, `leave` and `node remove`. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { OperatingError, systemClock } from '@flotilla/base';
+import { defaultMachineState, readRunning, stateDirectoryAt } from '@flotilla/cluster';
+import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/cluster/machine';
+import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
+import { askYesOrNo } from '../terminal/ask.ts';
+import { ownCommand, pathWord } from '../cluster-choice/hints.ts';
+import { type TimeoutFlag, createPodWait } from '../terminal/pod-wait.ts';
+import {
+  type ClusterChoice,
+  chooseKubeconfig,
+  chooseMachine,
+  stateOfKubeconfig,
+} from '../cluster-choice/choose-cluster.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+import { writeReport } from '../terminal/screen.ts';
+
+export interface StateFlags {
+  readonly stateDir: string;
+}
+
+export interface ServiceFlags extends StateFlags {
+  readonly foreground?: boolean;
+}
+
+export interface SetUpFlags extends ServiceFlags {
+  readonly address?: string;
+  readonly nodeName?: string;
+  readonly runtime?: 'sandbox' | 'containerd';
+  readonly containerRuntimeEndpoint: string;
+  readonly tlsSan?: readonly string[];
+}
+
+export interface InitFlags extends SetUpFlags {
+  readonly podCidr?: string;
+  readonly serviceCidr?: string;
+  readonly datastoreEndpoint?: string;
+  readonly datastoreCafile?: string;
+  readonly datastoreCertfile?: string;
+  readonly datastoreKeyfile?: string;
+}
+
+export interface LeaveFlags extends StateFlags {
+  readonly force?: boolean;
+  readonly yes?: boolean;
+}
+
+export interface RemoveFlags extends ClusterChoice, LeaveFlags {
+  readonly kubeconfig?: string;
+}
+
+/** The supervisor does not load this. */
+const load = () => import('@flotilla/cluster/machine');
+
+export function machineContext({ stateDir }: StateFlags, { screen, env, signal }: ProgramContext): MachineContext {
+  const startedMs = systemClock.monotonicMs();
+  const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
+  const report = (text: string): void => screen.write(`${seconds().padStart(6)} s  ${text}\n`);
+  return { state: stateDirectoryAt(resolve(stateDir)), clock: systemClock, env, signal, report };
+}
+
+export function machineFlags({
+  address,
+  nodeName,
+  runtime: type,
+  tlsSan,
+  containerRuntimeEndpoint,
+}: SetUpFlags): MachineFlags {
+  const endpoint = containerRuntimeEndpoint.replace(/^\//, 'unix:///');
+  return { address, nodeName, tlsSans: tlsSan, runtime: type === 'containerd' ? { type, endpoint } : type && { type } };
+}
+
+export function init(flags: InitFlags, program: ProgramContext): Promise<void> {
+  const { podCidr, serviceCidr, datastoreEndpoint, datastoreCafile: authority } = flags;
+  const files = { certificate: flags.datastoreCertfile, key: flags.datastoreKeyfile };
+  if ((files.certificate ?? files.key) !== undefined && authority === undefined) {
+    throw new OperatingError('INVALID_OPTIONS', '--datastore-certfile and --datastore-keyfile need --datastore-cafile');
+  }
+  if (authority !== undefined && datastoreEndpoint === undefined) {
+    throw new OperatingError('INVALID_OPTIONS', '--datastore-cafile needs --datastore-endpoint');
+  }
+  const tls = authority === undefined ? undefined : { authority, ...files };
+  const endpoints = datastoreEndpoint?.split(',');
+  const datastore = endpoints && ({ type: 'external', endpoints, tls } as const);
+  return setUp({ type: 'init', ...machineFlags(flags), podCidr, serviceCidr, datastore }, flags, program);
+}
+
+export async function join(text: string, flags: SetUpFlags, program: ProgramContext): Promise<void> {
+  // Every user of the machine can read the command line, which has the token.
+  process.title = 'flotilla join';
+  const { parseJoinString } = await load();
+  await setUp({ type: 'join', ...machineFlags(flags), join: parseJoinString(text) }, flags, program);
+}
+
+async function setUp(request: MachineRequest, flags: SetUpFlags, program: ProgramContext): Promise<void> {
+  const { setUpMachine } = await load();
+  await withService(flags, program, async (options) => nextSteps(await setUpMachine(request, options), options));
+}
+
+/** Runs a command that starts the machine, and prints the lines that it returns. With `--foreground` it then stays. */
+export async function withService(
+  flags: ServiceFlags,
+  program: ProgramContext,
+  command: (options: SetUpOptions) => Promise<readonly string[]>,
+): Promise<void> {
+  const { foregroundService, systemdService } = await load();
+  const context = machineContext(flags, program);
+  const service = flags.foreground === true ? foregroundService(context) : systemdService(context);
+  try {
+    program.screen.write(`${(await command({ ...context, service })).join('\n')}\n`);
+  } catch (error) {
+    if (flags.foreground === true) await service.remove();
+    throw error;
+  }
+  await service.ended();
+}
+
+export function nextSteps(
+  { record, joinString }: SetUpResult,
+  { state: { root, kubeconfig }, env }: MachineContext,
+): readonly string[] {
+  // The kubeconfig is root's, so a user of sudo can't just export its path.
+  const sudo = env['SUDO_USER'] === undefined ? '' : 'sudo ';
+  const stateFlag = root === defaultMachineState ? '' : ` --state-dir ${pathWord(root)}`;
+  const indented = (...lines: readonly string[]): readonly string[] => [
+    '',
+    ...lines.map((line) => `    ${sudo}${line}`),
+  ];
+  return [
+    '',
+    `This machine is ${record.role} ${record.nodeName} of the cluster, at ${record.address}.`,
+    ...(record.role === 'server'
+      ? indented(
+          `${ownCommand} status${stateFlag}`,
+          `kubectl --kubeconfig ${stateFlag === '' ? kubeconfig : pathWord(kubeconfig)} get nodes`,
+        )
+      : []),
+    ...(joinString === undefined
+      ? []
+      : [
+          '\nTo add a worker within 24 h, run as root on it:',
+          `\nflotilla join ${joinString}`,
+          '\nThree servers survive the loss of one. This prints the string for each further server:',
+          ...indented(`${ownCommand} token create --role server${stateFlag}`),
+        ]),
+  ];
+}
+
+export function resume(flags: StateFlags, program: ProgramContext): Promise<void> {
+  return runMachine(machineContext(flags, program));
+}
+
+export async function stopPods(flags: StateFlags & TimeoutFlag, program: ProgramContext): Promise<void> {
+  const { stopMachinePods } = await load();
+  await stopMachinePods(machineContext(flags, program).state, createPodWait(flags, program));
+  program.screen.write("This machine's pods have stopped. They start again when Flotilla starts or restarts.\n");
+}
+
+/** The warning is shown with `--yes` too. */
+function confirmation({ yes = false }: LeaveFlags, question: string): (warning: string) => Promise<void> {
+  return async (warning) => {
+    writeReport(warning);
+    if (yes) return;
+    if (!process.stdin.isTTY)
+      throw new OperatingError('NOT_CONFIRMED', 'this would strand these claims: confirm with --yes');
+    if (!(await askYesOrNo(question))) throw new OperatingError('NOT_CONFIRMED', 'nothing was changed');
+  };
+}
+
+export async function leave(flags: LeaveFlags & TimeoutFlag, program: ProgramContext): Promise<void> {
+  const { leaveCluster } = await load();
+  await leaveCluster(machineContext(flags, program), {
+    force: flags.force ?? false,
+    confirm: confirmation(flags, 'Leave the cluster anyway?'),
+    createPodWait: () => createPodWait(flags, program),
+  });
+  program.screen.write('This machine has left its cluster.\n');
+}
+
+export async function removeNode(name: string, flags: RemoveFlags, program: ProgramContext): Promise<void> {
+  const [{ removeLocalNode, removeMachine, removeWorker }, { withClient }] = await Promise.all([
+    load(),
+    import('../cluster-choice/with-client.ts'),
+  ]);
+  const removal = { name, force: flags.force ?? false, confirm: confirmation(flags, `Remove node ${name} anyway?`) };
+  const machine = flags.kubeconfig === undefined ? chooseMachine(flags) : undefined;
+  const context = machineContext({ stateDir: machine?.root ?? flags.stateDir }, program);
+  if (machine) await removeMachine(removal, context);
+  else {
+    const kubeconfig = chooseKubeconfig({ ...flags, env: program.env });
+    const state = stateOfKubeconfig(kubeconfig);
+    const running = readRunning(state.running);
+    await withClient(kubeconfig, (api) => {
+      if (existsSync(state.machine)) return removeMachine(removal, { ...context, state });
+      return running ? removeLocalNode({ api, running }, removal, context) : removeWorker(api, removal, context);
+    });
+  }
+  program.screen.write(`node ${name} is removed\n`);
+}

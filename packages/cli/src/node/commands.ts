@@ -1,0 +1,37 @@
+/** The flags of `flotilla node`. */
+import type { Command } from 'commander';
+import type { ClusterChoice } from '../cluster-choice/choose-cluster.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+import type { RemoveFlags } from '../machine/machine.ts';
+import type { AddFlags } from './node.ts';
+import { type TimeoutFlag, withPodTimeout } from '../terminal/pod-wait.ts';
+import { withChoice } from '../cluster-choice/cluster-flags.ts';
+
+const load = () => import('./node.ts');
+
+export function addNodeCommands(program: Command, context: ProgramContext): void {
+  const gather = (value: string, before: readonly string[] = []) => [...before, ...value.split(',')];
+  const node = program.command('node').description('add, stop, start and remove nodes');
+  withChoice(node.command('add [name]'))
+    .description('add a node to a running local cluster')
+    .option('--label <key=value>', 'label of the node; may be repeated', gather)
+    .option('--taint <key=value:effect>', 'taint of the node; may be repeated', gather)
+    .action(async (name: string | undefined, flags: AddFlags) => (await load()).add(name, flags, context));
+  withPodTimeout(withChoice(node.command('stop <name>')))
+    .description('stop a node of a local cluster without a drain, as if its machine were shut down')
+    .action(async (name: string, flags: ClusterChoice & TimeoutFlag) => (await load()).stop(name, flags, context));
+  withChoice(node.command('start <name>'))
+    .description('start a stopped node again')
+    .action(async (name: string, choice: ClusterChoice) => (await load()).start(name, choice, context));
+  withChoice(node.command('remove <name>'))
+    .alias('delete')
+    .description(
+      'remove a local node, or one whose machine is gone, with its member of the store, its key and its pods',
+    )
+    .option('--kubeconfig <file>', "an administrator's kubeconfig, which is enough to remove a worker")
+    .option('--force', 'do not drain a node that is still Ready')
+    .option('-y, --yes', 'do not ask before stranding the claims whose data is on the node')
+    .action(async (name: string, flags: RemoveFlags) =>
+      (await import('../machine/machine.ts')).removeNode(name, flags, context),
+    );
+}

@@ -1,0 +1,69 @@
+/** `flotilla top`: the usage, request and recommendation of each container. */
+import { type Pod, isBatchPod, isFinished, pods } from '@flotilla/api';
+import { isForbidden, isNotFound, keyOf } from '@flotilla/api-client';
+import {
+  type ResourceName,
+  type VerticalPodAutoscaler,
+  amountIn,
+  batchAmountsIn,
+  readUsage,
+  recommendationOf,
+  resourceNames,
+  targetOf,
+  targetsOf,
+  verticalPodAutoscalers,
+} from '@flotilla/capacity';
+import { textTable } from '../terminal/text-table.ts';
+import { withClient } from '../cluster-choice/with-client.ts';
+
+const columns = ['POD', 'CONTAINER', 'CPU', 'REQUEST', 'RECOMMENDED', 'MEMORY', 'REQUEST', 'RECOMMENDED'];
+
+/** @param namespace undefined for all namespaces */
+export async function top(kubeconfig: string, namespace: string | undefined, signal: AbortSignal): Promise<string> {
+  const where = { namespace, signal };
+  const [{ items }, usage, autoscalers] = await withClient(kubeconfig, (api) =>
+    Promise.all([
+      api.resource(pods).list(where),
+      readUsage(api, where),
+      api
+        .resource(verticalPodAutoscalers)
+        .list(where)
+        // Until the add-on is first enabled, the kind is unknown and no role has rights to it.
+        .catch((error: unknown) => {
+          if (isNotFound(error) || isForbidden(error)) return undefined;
+          throw error;
+        }),
+    ]),
+  );
+  const rows = items
+    .filter((pod) => !isFinished(pod))
+    .flatMap((pod) =>
+      pod.spec.containers.map(({ name, resources: { requests } = {} }) => {
+        const target = recommendationFor(pod, name, autoscalers?.items ?? []);
+        const cells = resourceNames.flatMap((resource) => [
+          shown(resource, usage.get(keyOf(pod))?.get(name)?.[resource]),
+          isBatchPod(pod)
+            ? `${shown(resource, batchAmountsIn(requests)[resource])} (batch)`
+            : shown(resource, amountIn(requests, resource)),
+          shown(resource, amountIn(target, resource)),
+        ]);
+        return [namespace === undefined ? keyOf(pod) : pod.metadata.name, name, ...cells];
+      }),
+    );
+  if (rows.length === 0) return namespace === undefined ? 'No pods.' : `No pods in namespace ${namespace}.`;
+  const table = textTable([columns, ...rows]);
+  if (autoscalers?.items.length) return table;
+  const advice = autoscalers ? '' : 'run `flotilla addons enable capacity` and ';
+  return `${table}\n\nFor recommendations, ${advice}create a VerticalPodAutoscaler (docs/capacity.md).`;
+}
+
+function recommendationFor(pod: Pod, container: string, autoscalers: readonly VerticalPodAutoscaler[]) {
+  const targets = targetsOf(pod);
+  const own = autoscalers.filter((autoscaler) => targets.includes(targetOf(autoscaler)));
+  return own.flatMap((autoscaler) => recommendationOf(autoscaler, container) ?? [])[0]?.target;
+}
+
+function shown(resource: ResourceName, amount: number | undefined): string {
+  if (amount === undefined) return '-';
+  return resource === 'cpu' ? `${amount}m` : `${Math.ceil(amount / 2 ** 20)}Mi`;
+}

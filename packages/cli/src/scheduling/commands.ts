@@ -1,0 +1,66 @@
+/** The flags of `flotilla why` and `flotilla simulate`. */
+import { OperatingError } from '@flotilla/base';
+import { schedulerConfigFileOf } from '@flotilla/cluster';
+import { type Command, Option } from 'commander';
+import { chooseKubeconfig, schedulerConfigOf } from '../cluster-choice/choose-cluster.ts';
+import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+
+interface SimulateFlags extends KubeFlags {
+  readonly filename?: string;
+  readonly compact?: true;
+  readonly failures?: true;
+  readonly snapshot?: string;
+  readonly schedulerConfig?: string;
+  readonly output: 'table' | 'picture' | 'json';
+}
+
+const schedulerConfig = (): Option =>
+  new Option(
+    '--scheduler-config <file>',
+    'a KubeSchedulerConfiguration, or the shipped `packing` or `cell` (default: that of a local cluster)',
+  ).argParser(schedulerConfigFileOf);
+
+export function addSchedulingCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
+
+  withKube(program.command('why <pod>'))
+    .description('explain the scheduling of a pod: the score of each node, or why the pod does not fit')
+    .addOption(schedulerConfig())
+    .action(async (named: string, flags: KubeFlags & { schedulerConfig?: string }) => {
+      // `apply` and kubectl print a pod with its kind in front.
+      const pod = named.replace(/^(?:pods?|po)\//u, '');
+      if (pod.includes('/'))
+        throw new OperatingError('INVALID_OPTIONS', `${named} is not a pod: \`flotilla get pods\` lists them`);
+      const { whyPod } = await import('./why.ts');
+      const kubeconfig = chooseKubeconfig({ ...flags, env });
+      const configFile = flags.schedulerConfig ?? schedulerConfigOf(kubeconfig);
+      say(await whyPod({ kubeconfig, pod, namespace: flags.namespace, configFile, signal }));
+    });
+
+  withKube(program.command('simulate'))
+    .description('show how many nodes the work needs, whether it survives a failure, and what a manifest would change')
+    .option('-f, --filename <file>', 'manifest file or directory to apply first; - for standard input')
+    .option('--compact', 'find the fewest nodes that hold the work (default without -f)')
+    .option('--failures', 'try the loss of each node and each zone (default without -f)')
+    .option(
+      '--snapshot <file>',
+      'use the output of `kubectl get nodes,pods,rs,sts,svc,pdb,pv,pvc,sc,pc,limits,runtimeclasses -A -o yaml` instead of a cluster',
+    )
+    .addOption(schedulerConfig())
+    .addOption(
+      new Option('-o, --output <format>', 'output format').choices(['table', 'picture', 'json']).default('table'),
+    )
+    .action(async (flags: SimulateFlags) => {
+      const { simulationText } = await import('./simulate.ts');
+      const { filename, snapshot, compact, failures, namespace, output } = flags;
+      const source = snapshot === undefined ? { kubeconfig: chooseKubeconfig({ ...flags, env }) } : { file: snapshot };
+      const configFile = flags.schedulerConfig ?? (source.kubeconfig && schedulerConfigOf(source.kubeconfig));
+      const asksAll = filename === undefined && !compact && !failures;
+      const questions = [
+        ...(compact || asksAll ? (['compaction'] as const) : []),
+        ...(failures || asksAll ? (['failures'] as const) : []),
+      ];
+      say(await simulationText({ source, filename, namespace, questions, configFile, output, signal }));
+    });
+}

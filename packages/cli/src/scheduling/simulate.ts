@@ -1,0 +1,177 @@
+/** `flotilla simulate`: the scheduler's own code, asked about a snapshot of a cluster with a manifest applied to it. */
+import {
+  type Kind,
+  type KubeObject,
+  type Node,
+  type PersistentVolumeClaim,
+  type Pod,
+  builtinKinds,
+  controllerOf,
+  decodeObject,
+  isFinished,
+  isTerminating,
+  nodes,
+  parseApiVersion,
+  persistentVolumeClaims,
+  persistentVolumes,
+  pods,
+} from '@flotilla/api';
+import { createMemoryServer, keyOf } from '@flotilla/api-client';
+import { foreseeingKinds } from '@flotilla/apiserver';
+import { OperatingError, isRecord, messageOf, seededRandomness } from '@flotilla/base';
+import {
+  type Change,
+  type ClusterSnapshot,
+  type Question,
+  profilesOf,
+  readSnapshot,
+  simulate,
+  snapshotOf,
+} from '@flotilla/scheduler';
+import { readManifests } from '@flotilla/sdk/manifests';
+import { mostFurtherPods, simulationPicture, simulationTables } from './simulation-view.ts';
+import { withClient } from '../cluster-choice/with-client.ts';
+import { workloadPods } from './workload-pods.ts';
+
+export interface SimulateOptions {
+  readonly source: { readonly kubeconfig: string } | { readonly file: string };
+  readonly filename: string | undefined;
+  readonly namespace: string;
+  readonly questions: readonly Question[];
+  /** A KubeSchedulerConfiguration; undefined for Kubernetes' defaults. */
+  readonly configFile: string | undefined;
+  readonly output: 'table' | 'picture' | 'json';
+  readonly signal: AbortSignal;
+}
+
+export async function simulationText(options: SimulateOptions): Promise<string> {
+  const { source, filename, namespace, questions, configFile, output, signal } = options;
+  const there = 'file' in source ? objectsOf(source.file) : await objectsIn(source.kubeconfig, signal);
+  const coming = filename === undefined ? [] : await defaulted(filename, namespace, there);
+  const snapshot = snapshotWith(there, coming);
+  if ('file' in source && snapshot.caches.get(nodes.plural)?.size === 0) {
+    throw new OperatingError('MANIFEST_INVALID', `${source.file} has no nodes`);
+  }
+  const change = await changeOf(coming, there, snapshot);
+  if (!change && questions.length === 0) {
+    throw new OperatingError('MANIFEST_INVALID', `${filename} has no pods and nothing that makes pods`);
+  }
+  const simulation = await simulate({
+    snapshot,
+    change: change ?? { claims: [], replaced: [], pods: [], further: undefined },
+    questions,
+    profiles: await profilesOf(snapshot, configFile),
+    randomness: seededRandomness(1),
+    most: mostFurtherPods,
+    signal,
+  });
+  if (output === 'json') return JSON.stringify(simulation, undefined, 2);
+  return (output === 'picture' ? simulationPicture : simulationTables)(simulation) || `${filename} would make no pods.`;
+}
+
+/** The pods that the controllers would create and delete. Undefined for a manifest without a workload. */
+async function changeOf(
+  coming: readonly KubeObject[],
+  there: readonly KubeObject[],
+  { caches }: ClusterSnapshot,
+): Promise<Change | undefined> {
+  const cluster = {
+    nodes: (caches.get(nodes.plural)?.list() ?? []) as readonly Node[],
+    objects: [...there, ...coming],
+  };
+  const existing = ((caches.get(pods.plural)?.list() ?? []) as readonly Pod[]).filter((pod) => !isFinished(pod));
+  const workloads = [];
+  for (const object of coming) {
+    const workload = await workloadPods(object, cluster);
+    if (!workload) continue;
+    const former = existing.filter((pod) => isPodOf(object, pod));
+    const byName = new Map(former.map((pod) => [pod.metadata.name, pod]));
+    const successors = workload.pods.map((one, i) => {
+      const predecessor = byName.get(one.pod.metadata.name) ?? former[i];
+      return { ...one, formerNode: predecessor?.spec.nodeName };
+    });
+    workloads.push({ ...workload, pods: successors, former });
+  }
+  if (workloads.length === 0) return undefined;
+  return {
+    claims: coming.filter(({ kind }) => kind === persistentVolumeClaims.kind) as PersistentVolumeClaim[],
+    replaced: workloads.flatMap(({ former }) => former.map(keyOf)),
+    pods: workloads.flatMap((workload) => workload.pods),
+    further: workloads.findLast((workload) => workload.pods.length > 0)?.further,
+  };
+}
+
+/** A snapshot need not have ReplicaSets: that of a Deployment is known by its name. */
+function isPodOf({ kind, metadata: { namespace, name } }: KubeObject, pod: Pod): boolean {
+  if (pod.metadata.namespace !== namespace) return false;
+  if (kind === pods.kind) return pod.metadata.name === name;
+  const owner = controllerOf(pod);
+  if (kind !== 'Deployment') return owner?.kind === kind && owner.name === name;
+  return owner?.kind === 'ReplicaSet' && owner.name === `${name}-${pod.metadata.labels?.['pod-template-hash']}`;
+}
+
+/** The cluster with the objects of a manifest, except its pods and claims: the simulation adds those one by one. */
+function snapshotWith(there: readonly KubeObject[], coming: readonly KubeObject[]): ClusterSnapshot {
+  const ofKinds = (...kinds: readonly Kind[]) => coming.filter(({ kind }) => kinds.some((one) => one.kind === kind));
+  // The volume controller makes a new volume available.
+  const volumes = ofKinds(persistentVolumes).map((volume) => ({ ...volume, status: { phase: 'Available' } }));
+  const apart = new Set(ofKinds(pods, persistentVolumeClaims, persistentVolumes, nodes));
+  // The later version of an object counts. Nodes and volumes that exist keep the state that they have in the cluster.
+  return snapshotOf([...volumes, ...ofKinds(nodes), ...there, ...coming.filter((object) => !apart.has(object))]);
+}
+
+/** Nodes and pods may be written by hand, so they are checked and get their defaults. */
+const objectsOf = (file: string): readonly KubeObject[] =>
+  readManifests(file).map(({ apiVersion, kind, name, object }) => {
+    try {
+      if (apiVersion === 'v1' && kind === nodes.kind) return nodeOf(object);
+      if (apiVersion === 'v1' && kind === pods.kind) return pods.resource.defaults(decodeObject(pods, object).object);
+      return object as unknown as KubeObject;
+    } catch (cause) {
+      throw new OperatingError('MANIFEST_INVALID', `${file}: ${kind} ${name}: ${messageOf(cause)}`, { cause });
+    }
+  });
+
+/** Without the label that a kubelet would set, anti-affinity would not keep pods apart. */
+function nodeOf(written: unknown): Node {
+  const node = nodes.resource.defaults(decodeObject(nodes, written).object) as Node;
+  const labels = { 'kubernetes.io/hostname': node.metadata.name, ...node.metadata.labels };
+  return { ...node, metadata: { ...node.metadata, labels } };
+}
+
+const objectsIn = (kubeconfig: string, signal: AbortSignal): Promise<readonly KubeObject[]> =>
+  withClient(kubeconfig, async (client) => {
+    const { caches } = await readSnapshot(client, signal);
+    const lists = await Promise.all(foreseeingKinds.map((kind) => client.resource(kind).list({ signal })));
+    return [...[...caches.values()].flatMap((cache) => cache.list()), ...lists.flatMap(({ items }) => items)];
+  });
+
+/** The objects of a manifest as an API server would store them, with all defaults. @throws ApiError for invalid ones */
+async function defaulted(file: string, fallback: string, there: readonly KubeObject[]): Promise<readonly KubeObject[]> {
+  const client = createMemoryServer().client();
+  return Promise.all(
+    readManifests(file).flatMap(({ apiVersion, kind: type, namespace = fallback, object }) => {
+      const kind = builtinKinds.byType({ apiVersion, kind: type });
+      const { group } = parseApiVersion(apiVersion);
+      if (!kind && builtinKinds.kinds.some((one) => one.group === group)) {
+        throw new OperatingError(
+          'MANIFEST_INVALID',
+          `${file}: no matches for kind "${type}" in version "${apiVersion}"`,
+        );
+      }
+      if (!kind) return [];
+      const metadata = { ...(object['metadata'] as KubeObject['metadata']), ...(kind.namespaced && { namespace }) };
+      return [client.resource(kind).create(withReplicas({ ...object, apiVersion, kind: type, metadata }, there))];
+    }),
+  );
+}
+
+const scaledKinds = ['Deployment', 'StatefulSet', 'ReplicaSet', 'ReplicationController'];
+
+/** A manifest that leaves `replicas` to an autoscaler does not scale its workload to the default of 1. */
+function withReplicas(object: KubeObject & { readonly spec?: unknown }, there: readonly KubeObject[]): typeof object {
+  if (!scaledKinds.includes(object.kind) || !isRecord(object.spec)) return object;
+  const all = there.filter((one): one is Pod => one.kind === pods.kind);
+  const replicas = all.filter((pod) => isPodOf(object, pod) && !isFinished(pod) && !isTerminating(pod)).length;
+  return replicas === 0 ? object : { ...object, spec: { replicas, ...object.spec } };
+}

@@ -1,0 +1,81 @@
+/** `flotilla why`: the scheduler's own code, asked about one pod of a cluster. */
+import { type Pod, events, pods, readinessOf } from '@flotilla/api';
+import { type ApiClient, keyOf } from '@flotilla/api-client';
+import {
+  type NodeExplanation,
+  amountText,
+  explainPod,
+  nominationsOf,
+  profileFor,
+  profilesOf,
+  readSnapshot,
+  tableOf,
+} from '@flotilla/scheduler';
+import { textTable } from '../terminal/text-table.ts';
+import { withClient } from '../cluster-choice/with-client.ts';
+
+interface Asked {
+  readonly kubeconfig: string;
+  readonly pod: string;
+  readonly namespace: string;
+  /** A KubeSchedulerConfiguration; undefined for Kubernetes' defaults. */
+  readonly configFile: string | undefined;
+  readonly signal: AbortSignal;
+}
+
+export async function whyPod({ kubeconfig, pod: name, namespace, configFile, signal }: Asked): Promise<string> {
+  return withClient(kubeconfig, async (client) => {
+    const pod = await client.resource(pods).get({ namespace, name }, { signal });
+    const snapshot = await readSnapshot(client, signal);
+    const profile = profileFor(pod, await profilesOf(snapshot, configFile));
+    const explanations = explainPod(pod, tableOf(snapshot), profile, nominationsOf(snapshot));
+    const tables = explanationTables(explanations, pod.spec.nodeName);
+    return [headline(pod), '', ...tables, ...troubleOnNode(pod), ...(await warningsOf(pod, client, signal))].join('\n');
+  });
+}
+
+function headline(pod: Pod): string {
+  const node = pod.spec.nodeName ?? '';
+  if (node !== '') return `${keyOf(pod)} is on ${node}. If it were scheduled now:`;
+  const condition = pod.status?.conditions?.find(({ type }) => type === 'PodScheduled');
+  return `${keyOf(pod)} has no node yet${condition?.message === undefined ? '.' : `: ${condition.message}`}`;
+}
+
+/** The last lines for a pod that has a node and is not ready: the node's own reason, such as fields that it refuses. */
+function troubleOnNode(pod: Pod): readonly string[] {
+  if ((pod.spec.nodeName ?? '') === '') return [];
+  const readiness = readinessOf({ ...pod, kind: pods.kind });
+  return readiness.state === 'ready' ? [] : ['', `The pod is not ready: ${readiness.why}`];
+}
+
+/** The latest Warning event of each reason. Some causes show nowhere else: `OnlyOneUser` explains many a crash loop. */
+async function warningsOf({ metadata, spec }: Pod, client: ApiClient, signal: AbortSignal): Promise<readonly string[]> {
+  if ((spec.nodeName ?? '') === '') return [];
+  const fieldSelector = `involvedObject.uid=${metadata.uid},type=Warning,reason!=FailedScheduling`;
+  const { items } = await client.resource(events).list({ namespace: metadata.namespace, fieldSelector, signal });
+  const inOrder = items.toSorted((a, b) => (a.lastTimestamp ?? '').localeCompare(b.lastTimestamp ?? ''));
+  const latest = new Map(inOrder.map(({ reason, message }) => [reason, `  ${reason}: ${message}`]));
+  return latest.size === 0 ? [] : ['', 'Warnings:', ...latest.values()];
+}
+
+function explanationTables(explanations: readonly NodeExplanation[], chosen: string | undefined): readonly string[] {
+  const fitting = explanations.filter((one) => one.outcome === 'fits');
+  const refusing = explanations.filter((one) => one.outcome === 'rejects');
+  const columns = fitting[0]?.scores.map(({ plugin, weight }) => `${plugin}×${weight}`) ?? [];
+  const scores = textTable([
+    ['NODE', 'TOTAL', ...columns],
+    ...fitting.map(({ node, total, scores: parts }) => [
+      node === chosen ? `${node} *` : node,
+      String(total),
+      ...parts.map(({ score }) => String(score)),
+    ]),
+  ]);
+  const rejections = textTable([
+    ['NODE', 'REFUSED BY', 'REASON'],
+    ...refusing.map(({ node, rejection: { plugin, rejection } }) => {
+      const missing = (rejection.shortfalls ?? []).map(amountText).join(', ');
+      return [node, plugin, rejection.reasons.join(', ') + (missing === '' ? '' : ` (short by ${missing})`)];
+    }),
+  ]);
+  return [...(fitting.length > 0 ? [scores] : []), ...(refusing.length > 0 ? [rejections] : [])];
+}

@@ -1,0 +1,52 @@
+/** `flotilla status` for a cluster of machines: what is wrong comes first. */
+import { type ClusterStatus, faultTolerance } from '@flotilla/cluster/maintenance';
+import { printable, textTable } from '../terminal/text-table.ts';
+import { timeText } from '../terminal/units.ts';
+import { electionTable } from '../view/elections.ts';
+import { processTable } from '../view/render.ts';
+
+export function renderMachines({
+  problems,
+  members,
+  elections,
+  nodes,
+  lastBackupMs,
+  processes,
+}: ClusterStatus): string {
+  const time = (ms: number | undefined): string => (ms === undefined ? '-' : timeText(ms));
+  const table = (heading: readonly string[], rows: readonly (readonly string[])[]): string =>
+    rows.length === 0 ? '' : textTable([heading, ...rows]);
+  const backup = lastBackupMs === undefined ? 'none; see `flotilla backup --help`' : timeText(lastBackupMs);
+  const tolerance = members.some(({ state }) => state === 'down')
+    ? `With all servers up, ${faultTolerance(members)}`
+    : faultTolerance(members).replace(/^the/, 'The');
+  const sections = [
+    problems.length === 0 ? 'All is well.' : problems.map((problem) => `! ${printable(problem)}`).join('\n'),
+    table(
+      ['MEMBER', 'ADDRESS', 'ROLE', 'STATE', 'LAG'],
+      members.map(({ name, address, isLearner, state, lag }) => [
+        name,
+        address,
+        isLearner ? 'learner' : 'voter',
+        state,
+        state === 'down' ? '-' : String(lag),
+      ]),
+    ),
+    electionTable(elections),
+    table(
+      ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'VERSION', 'CERTIFICATES EXPIRE', 'LAST SNAPSHOT'],
+      nodes.map(({ name, address, role, problem, version, certificatesExpireMs, lastSnapshotMs }) => [
+        name,
+        address,
+        role,
+        problem === undefined ? 'Ready' : 'NotReady',
+        version,
+        time(certificatesExpireMs).slice(0, 10),
+        time(lastSnapshotMs),
+      ]),
+    ),
+    processTable(processes.map((one) => ({ ...one, name: one.component }))),
+    members.length === 0 || nodes.length === 0 ? '' : `${tolerance}.\nLast backup: ${backup}`,
+  ];
+  return sections.filter((section) => section !== '').join('\n\n');
+}

@@ -1,0 +1,30 @@
+/** `flotilla token create`, `list` and `revoke`. Each returns what to print. */
+import { OperatingError, durationMs, durationProblem } from '@flotilla/base';
+import { type MachineRole, checkJoinable, createJoinString, listTokens, revokeToken } from '@flotilla/cluster/tokens';
+import { textTable } from '../terminal/text-table.ts';
+import { timeText } from '../terminal/units.ts';
+import { withClient } from '../cluster-choice/with-client.ts';
+
+export async function create(
+  kubeconfig: string,
+  { role, ttl }: { readonly role: MachineRole; readonly ttl?: string },
+): Promise<string> {
+  const problem = ttl === undefined ? undefined : durationProblem(ttl);
+  if (problem !== undefined) throw new OperatingError('INVALID_OPTIONS', `--ttl: ${problem}`);
+  return await withClient(kubeconfig, async (api) => {
+    await checkJoinable(api);
+    return createJoinString({ api, role, ttlMs: ttl === undefined ? undefined : durationMs(ttl) });
+  });
+}
+
+export async function list(kubeconfig: string): Promise<string> {
+  const rows = (await withClient(kubeconfig, listTokens)).map(({ id, role, endMs, usedBy = '' }) => {
+    const expires = endMs === Infinity ? 'never' : timeText(endMs);
+    return [id, role, expires, usedBy];
+  });
+  return textTable([['ID', 'ROLE', 'EXPIRES', 'USED BY'], ...rows]);
+}
+
+export async function revoke(kubeconfig: string, token: string): Promise<string> {
+  return `token ${await withClient(kubeconfig, (api) => revokeToken(api, token))} revoked`;
+}
