@@ -1,0 +1,26 @@
+/** The flags of `flotilla certs`. */
+import { systemClock } from '@flotilla/base';
+import type { Command } from 'commander';
+import type { ProgramContext } from '../terminal/context.ts';
+import { certsHelp, runCerts } from './certs.ts';
+
+export function addCertsCommand(program: Command, { screen }: ProgramContext): void {
+  interface CertsFlags {
+    readonly dir: string;
+    readonly client?: readonly string[];
+    readonly days: string;
+    readonly force?: boolean;
+  }
+  const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
+  program
+    .command('certs [members...]')
+    .description('generate a CA and TLS certificates for store members and clients')
+    .option('--dir <directory>', 'output directory', 'certs')
+    .option('--client <name>', 'generate a certificate for this client; may be repeated', gather)
+    .option('--days <days>', 'validity in days', '365')
+    .option('--force', 'replace existing certificates; the CA is kept')
+    .addHelpText('after', () => certsHelp)
+    .action(async (members: string[], { dir: directory, client: clients = [], days, force = false }: CertsFlags) => {
+      screen.write(`${await runCerts({ members, directory, clients, days, force, nowMs: systemClock.wallMs() })}\n`);
+    });
+}

@@ -1,0 +1,46 @@
+/** The flags of `flotilla down`, `list`, `kubeconfig`, `destroy` and `doctor`. Those of `up` are in up-command.ts. */
+import { type Command, Option } from 'commander';
+import { type ClusterChoice, namedCluster } from '../cluster-choice/choose-cluster.ts';
+import { withNameArgument, withNamedChoice, withState } from '../cluster-choice/cluster-flags.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+import { type TimeoutFlag, createPodWait, withPodTimeout } from '../terminal/pod-wait.ts';
+import type { KubeconfigFlags } from './kubeconfig.ts';
+import type { ListFlags } from './list.ts';
+
+export function addLocalCommands(program: Command, context: ProgramContext): void {
+  const { screen } = context;
+  withPodTimeout(withNameArgument(program.command('down')))
+    .description('stop a cluster, and give each pod its grace period to exit')
+    .option('--service', 'also remove the service of `up --service`')
+    .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { service?: boolean }) => {
+      const { removeService, runDown } = await import('./down.ts');
+      const podWait = createPodWait(flags, context);
+      if (flags.service === true) screen.write(`${await removeService(flags, podWait)}\n`);
+      else screen.write(`cluster ${await runDown(flags, podWait)} is down\n`);
+    });
+  withState(program.command('list'))
+    .description('list your clusters, in all directories')
+    .addOption(new Option('-o, --output <format>', 'output format').choices(['json']))
+    .action(async (flags: ListFlags) => screen.write(`${(await import('./list.ts')).listText(flags)}\n`));
+  withNamedChoice(program.command('kubeconfig'))
+    .description("print a cluster's kubeconfig, or merge it into yours")
+    .option(
+      '--merge [file]',
+      'add its context to this file (default: $KUBECONFIG, or ~/.kube/config), and switch to it',
+    )
+    .option('--keep-context', 'do not switch the current context')
+    .addOption(new Option('--path', 'print the path of the file instead of its content').conflicts('merge'))
+    .action(async (flags: KubeconfigFlags) => (await import('./kubeconfig.ts')).runKubeconfig(flags, context));
+  withPodTimeout(withNameArgument(program.command('destroy')))
+    .description('stop a cluster, and remove its objects and volumes')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { yes?: boolean }) => {
+      const { runDestroy } = await import('./destroy.ts');
+      const cluster = await runDestroy({ ...flags, name: namedCluster(flags) }, () => createPodWait(flags, context));
+      screen.write(`cluster ${cluster} is destroyed\n`);
+    });
+  program
+    .command('doctor')
+    .description('check what this machine allows, and show how to fix what it lacks')
+    .action(async () => (await import('./doctor.ts')).runDoctor(context));
+}

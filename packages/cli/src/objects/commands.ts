@@ -1,0 +1,107 @@
+/** The flags of the commands that read and write objects: `flotilla get`, `top`, `apply`, `delete`, `url` and `logs`. */
+import type { KubeConnection } from '@flotilla/sdk';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
+import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+
+export function addObjectCommands(program: Command, context: ProgramContext): void {
+  const { screen, env, signal } = context;
+  const say = (line: string): void => screen.write(`${line}\n`);
+  const loadManifests = async (files: readonly string[] = []) =>
+    files.flatMap((await import('@flotilla/sdk/manifests')).readManifests);
+  const fileHelp = 'manifest file or directory; - for standard input; may be repeated';
+  const gatherFiles = (file: string, before: readonly string[] = []): readonly string[] => {
+    if (/^https?:/.test(file)) throw new InvalidArgumentError('URLs are not supported.');
+    return [...before, file];
+  };
+  const connected = async (flags: KubeFlags, use: (connection: KubeConnection) => Promise<void>): Promise<void> => {
+    const { openKubeConnection } = await import('@flotilla/sdk');
+    const connection = await openKubeConnection(chooseKubeconfig({ ...flags, env }));
+    try {
+      await use(connection);
+    } finally {
+      connection.close();
+    }
+  };
+
+  interface GetFlags extends KubeFlags {
+    readonly allNamespaces?: boolean;
+    readonly selector?: string;
+    readonly output?: 'wide' | 'yaml' | 'json' | 'name';
+  }
+  withKube(program.command('get <objects...>'))
+    .description('show objects: get pods, get po,svc, get all, get TYPE NAME…, get TYPE/NAME…')
+    .option('-A, --all-namespaces', 'list objects across all namespaces')
+    .option('-l, --selector <labels>', 'label selector, such as app=web')
+    .addOption(new Option('-o, --output <format>', 'output format').choices(['wide', 'yaml', 'json', 'name']))
+    .action((args: string[], flags: GetFlags) =>
+      connected(flags, async (connection) => {
+        const { getObjects } = await import('./get.ts');
+        const namespace = flags.allNamespaces ? undefined : flags.namespace;
+        // Tables are printable already, and JSON and YAML must keep their values.
+        const tell = (text: string): void => screen.writeRaw(`${text}\n`);
+        await getObjects(connection, args, { namespace, selector: flags.selector, output: flags.output, tell });
+      }),
+    );
+
+  withKube(program.command('top'))
+    .description('show the usage, request and recommendation of each container')
+    .option('-A, --all-namespaces', 'list pods across all namespaces')
+    .action(async (flags: KubeFlags & { allNamespaces?: boolean }) => {
+      const { top } = await import('./top.ts');
+      say(await top(chooseKubeconfig({ ...flags, env }), flags.allNamespaces ? undefined : flags.namespace, signal));
+    });
+
+  withKube(program.command('apply'))
+    .description('create or update the objects in a manifest')
+    .requiredOption('-f, --filename <file>', fileHelp, gatherFiles)
+    .action(async (flags: KubeFlags & { filename: string[] }) => {
+      const manifests = await loadManifests(flags.filename);
+      const { applyManifests } = await import('./apply.ts');
+      return connected(flags, (connection) =>
+        applyManifests(connection, manifests, { namespace: flags.namespace, tell: say }),
+      );
+    });
+
+  withKube(program.command('delete [objects...]'))
+    .description('delete objects: delete -f FILE, delete TYPE NAME…, delete TYPE/NAME…')
+    .option('-f, --filename <file>', fileHelp, gatherFiles)
+    .option('-l, --selector <labels>', 'label selector, such as app=web')
+    .option('--all', 'delete all objects of the given types in the namespace')
+    .option('--ignore-not-found', 'treat a missing object as deleted')
+    .action(async (args: string[], flags: KubeFlags & { filename?: string[]; selector?: string; all?: boolean }) => {
+      const manifests = await loadManifests(flags.filename);
+      const { deleteObjects } = await import('./delete.ts');
+      return connected(flags, (connection) => deleteObjects(connection, args, { ...flags, manifests, tell: say }));
+    });
+
+  withKube(program.command('url [name]'))
+    .description('print the URL at which NAME, service/NAME or ingress/NAME answers; without a name, list all')
+    .action((name: string | undefined, flags: KubeFlags) =>
+      connected(flags, async (connection) => {
+        const { allUrls, urlsOf } = await import('./url.ts');
+        const scope = { connection, namespace: flags.namespace };
+        say(await (name === undefined ? allUrls(scope) : urlsOf(scope, name)));
+      }),
+    );
+
+  interface LogsFlags extends KubeFlags {
+    readonly container?: string;
+    readonly follow?: boolean;
+    readonly previous?: boolean;
+    readonly tail?: string;
+  }
+  withKube(program.command('logs <pod>'))
+    .description('print the logs of a pod, or of one pod of TYPE/NAME, such as deploy/web')
+    .option('-c, --container <name>', 'container name')
+    .option('-f, --follow', 'stream the logs')
+    .option('-p, --previous', "print the logs of the container's previous run")
+    .option('--tail <lines>', 'number of recent lines to print')
+    .action((of: string, flags: LogsFlags) =>
+      connected(flags, async (connection) => {
+        const { printLogs } = await import('./logs.ts');
+        await printLogs(connection, { ...flags, of, write: screen.writeRaw, signal });
+      }),
+    );
+}

@@ -1,0 +1,37 @@
+/** The flags of `flotilla docker-env`. */
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { type ClusterChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
+import { withChoice } from '../cluster-choice/cluster-flags.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+
+interface DockerEnvFlags extends ClusterChoice {
+  readonly kubeconfig?: string;
+  readonly foreground?: boolean;
+  readonly stop?: boolean;
+}
+
+export function addDockerEnvCommand(program: Command, { screen, env, signal }: ProgramContext, version: string): void {
+  withChoice(program.command('docker-env'))
+    .description('point `docker stack` and `docker service` at the cluster: eval "$(flotilla docker-env)"')
+    .option(
+      '--kubeconfig <file>',
+      'act with the rights of this kubeconfig (default: $KUBECONFIG, or that of the running cluster)',
+    )
+    .option('--foreground', 'serve the socket until Ctrl-C, instead of in the background')
+    .option('--stop', 'stop serving the socket')
+    .action(async (flags: DockerEnvFlags) => {
+      const { serveEngine, socketOf, startEngine, stopEngine } = await import('./docker-env.ts');
+      const kubeconfig = resolve(chooseKubeconfig({ ...flags, env }));
+      const engine = { kubeconfig, socket: socketOf(kubeconfig, env), signal };
+      const announce = (): void =>
+        screen.write(`export DOCKER_HOST='unix://${engine.socket.replaceAll("'", "'\\''")}'\n`);
+      if (flags.foreground === true) return serveEngine(engine, { version, onListening: announce });
+      if (flags.stop === true) {
+        await stopEngine(engine);
+        return screen.write('unset DOCKER_HOST\n');
+      }
+      await startEngine(engine);
+      announce();
+    });
+}
