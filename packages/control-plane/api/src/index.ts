@@ -18,6 +18,7 @@ export type { Answers, Decision, Question } from './expressions/library/authoriz
 export { jsonOf } from './expressions/patch-types.ts';
 export { amountsOf, differenceOf, resourceListOf, sumOf } from './amounts.ts';
 export type { Amounts } from './amounts.ts';
+export { findCondition, isReady } from './conditions.ts';
 export { compiledCodec } from './schema/codec.ts';
 export type { Codec } from './schema/codec.ts';
 export { bodyType, decodeObject, decodeBody, sameWhenStored } from './decode-body.ts';

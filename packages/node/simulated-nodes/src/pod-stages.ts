@@ -10,15 +10,7 @@
  *
  * `jitter-delay` beside a `delay` makes it a time drawn between the two.
  */
-import {
-  type ContainerStatus,
-  type Pod,
-  type PodCondition,
-  type PodStatus,
-  controllerOf,
-  isFinished,
-  timestamp,
-} from '@flotilla/api';
+import { type ContainerStatus, type Pod, type PodCondition, type PodStatus, controllerOf, isFinished, isReady, timestamp } from '@flotilla/api';
 import { durationMs } from '@flotilla/base';
 
 const failedStage = 'pod-container-running-failed.stage.kwok.x-k8s.io';
@@ -54,10 +46,6 @@ function stageName(stage: Stage): string {
 
 function delayText({ metadata }: Pod, stage: Stage): string | undefined {
   return metadata.annotations?.[`${stageName(stage)}/delay`];
-}
-
-function isReady({ status }: Pod): boolean {
-  return status?.conditions?.some(({ type, status: state }) => type === 'Ready' && state === 'True') === true;
 }
 
 export interface StageContext {

@@ -3,7 +3,7 @@
  * is bound to them counts as running, if it fits. One watch of pods and one of nodes serve them all. A single node watches only
  * its own objects, so a kubelet's credential is enough for it.
  */
-import { type Node, type Pod, type PodStatus, nodes, pods as podKind } from '@flotilla/api';
+import { type Node, type Pod, type PodStatus, isReady, nodes, pods as podKind } from '@flotilla/api';
 import {
   type ApiClient,
   type Requeue,
@@ -107,8 +107,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
       return;
     }
     // Another writer, such as a controller that missed heartbeats, may have overwritten this node's status.
-    const isReady = node.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
-    if (isReady) return;
+    if (isReady(node)) return;
     const { status } = nodeObject(machine, clock.wallMs());
     const conditions = nodeConditions(node.status?.conditions ?? [], clock.wallMs());
     await client

@@ -1,5 +1,5 @@
 /** Decides how running pods get to their recommendation: in place if possible, and otherwise one disruption at a time. */
-import { type Container, type Pod, isFinished, isTerminating, qosClassOf } from '@flotilla/api';
+import { type Container, type Pod, isFinished, isReady, isTerminating, qosClassOf } from '@flotilla/api';
 import { type ResourceName, amountIn, minuteMs, quantityOf, resourceNames } from '../resources.ts';
 import { type ContainerPolicy, type VerticalPodAutoscaler, policyOf, recommendationOf } from './autoscaler.ts';
 import { oomKilledAtMs } from './recommender.ts';
@@ -132,6 +132,3 @@ function wasOomKilled({ status }: Pod): boolean {
   return (status?.containerStatuses ?? []).some((container) => oomKilledAtMs(container) !== undefined);
 }
 
-function isReady({ status }: Pod): boolean {
-  return status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true;
-}

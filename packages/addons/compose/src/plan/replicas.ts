@@ -1,13 +1,5 @@
 /** The state of a service's replicas, from its pods and workloads. */
-import {
-  type Event,
-  type Job,
-  type Pod,
-  isFinished,
-  isTerminating,
-  missingImageVolumes,
-  secondsToBecomeHealthy,
-} from '@flotilla/api';
+import { type Event, type Job, type Pod, findCondition, isFinished, isReady, isTerminating, missingImageVolumes, secondsToBecomeHealthy } from '@flotilla/api';
 import { revisionLabel } from '../stack-service/names.ts';
 import type { Task } from '../stack-service/stack-service.ts';
 import { revisionOf, usesImageHealthcheck } from './pod-template.ts';
@@ -125,9 +117,9 @@ export function replicaOf(pod: Pod, task: Task, nowMs: number): Replica {
     return { ...replica('starting', unscheduled?.message), failure: crash };
   }
   const startedMs = Date.parse(running.startedAt ?? '');
-  const ready = conditions.find(({ type }) => type === 'Ready');
+  const ready = findCondition(pod, 'Ready');
   const changedMs = Date.parse(ready?.lastTransitionTime ?? '');
-  if (ready?.status === 'True') return replica('ready', undefined, crash, changedMs);
+  if (isReady(pod)) return replica('ready', undefined, crash, changedMs);
   const seconds = secondsToBecomeHealthy(task.healthcheck ?? {});
   // Timestamps are cut to whole seconds, and the last check takes a moment.
   const dueMs = startedMs + (Math.max(seconds, usesImageHealthcheck(task) ? imageHealthcheckSeconds : 0) + 2) * 1000;

@@ -1,12 +1,5 @@
 /** Swarm's nodes. A node's ID is its name, and its labels are those of the Node that are not Kubernetes' own. */
-import {
-  type Node,
-  type StringMap,
-  internalAddressOf,
-  nodes as nodeKind,
-  quantityMillis,
-  quantityUnits,
-} from '@flotilla/api';
+import { type Node, type StringMap, internalAddressOf, isReady, nodes as nodeKind, quantityMillis, quantityUnits } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import { managerLabel } from '../plan/placement.ts';
 import {
@@ -64,8 +57,7 @@ async function findNode(call: Call, ref: string): Promise<SwarmNode> {
 }
 
 function describe({ node, spec }: SwarmNode): object {
-  const { metadata, status: { conditions = [], nodeInfo, capacity = {} } = {} } = node;
-  const isReady = conditions.some(({ type, status }) => type === 'Ready' && status === 'True');
+  const { metadata, status: { nodeInfo, capacity = {} } = {} } = node;
   return {
     ID: metadata.name,
     Version: { Index: versionOf(spec) },
@@ -81,10 +73,10 @@ function describe({ node, spec }: SwarmNode): object {
       },
       Engine: { EngineVersion: nodeInfo?.kubeletVersion },
     },
-    Status: { State: isReady ? 'ready' : 'down', Addr: internalAddressOf(node) },
+    Status: { State: isReady(node) ? 'ready' : 'down', Addr: internalAddressOf(node) },
     ManagerStatus:
       spec.Role === 'manager'
-        ? { Reachability: isReady ? 'reachable' : 'unreachable', Addr: internalAddressOf(node) }
+        ? { Reachability: isReady(node) ? 'reachable' : 'unreachable', Addr: internalAddressOf(node) }
         : undefined,
   };
 }

@@ -1,5 +1,5 @@
 /** Reports the child's version and capacity in its ManagedCluster: soon after a change, and otherwise every three minutes. */
-import { type Amounts, type Node, amountsOf, deepEqual, nodes, resourceListOf, sumOf, timestamp } from '@flotilla/api';
+import { type Amounts, type Node, amountsOf, deepEqual, findCondition, nodes, resourceListOf, sumOf, timestamp } from '@flotilla/api';
 import { type ApiClient, type KubeconfigOptions, type ObjectName, isConflict } from '@flotilla/api-client';
 import { openRestConnection } from '@flotilla/api-client/rest';
 import { type Clock, type Logger, OperatingError, messageOf, sleep } from '@flotilla/base';
@@ -65,7 +65,7 @@ function capacityOf(all: readonly Node[]): ClusterReport {
     return { cpu, memory, pods };
   };
   const readiness = all.map(
-    ({ status }) => status?.conditions?.find(({ type }) => type === 'Ready')?.status ?? 'Unknown',
+    (node) => findCondition(node, 'Ready')?.status ?? 'Unknown',
   );
   const count = (status: string): number => readiness.filter((one) => one === status).length;
   return {

@@ -1,5 +1,5 @@
 /** Reads the state of a running cluster over the etcd API and the Kubernetes API, like any other client. */
-import { type ElectionStatus, type Node, type Pod, nodes, podSummary, pods } from '@flotilla/api';
+import { type ElectionStatus, type Node, type Pod, isReady, nodes, podSummary, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
@@ -91,10 +91,6 @@ async function observeObjects(read: Required<Readers>, signal: AbortSignal): Pro
     if (!(error instanceof Error)) throw error;
     return { elections: [], nodes: [], pods: [], apiAnswers: false };
   }
-}
-
-function isReady({ status }: Node | Pod): boolean {
-  return status?.conditions?.some((condition) => condition.type === 'Ready' && condition.status === 'True') === true;
 }
 
 export function nodeView(node: Node): ClusterView['nodes'][number] {

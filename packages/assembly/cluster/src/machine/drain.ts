@@ -1,5 +1,5 @@
 /** Empties a node as `kubectl drain --ignore-daemonsets --delete-emptydir-data --force` does. */
-import { type Node, type Pod, nodes, pods } from '@flotilla/api';
+import { type Node, type Pod, findCondition, isReady, nodes, pods } from '@flotilla/api';
 import { type ApiClient, evictPod, isTooManyRequests, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { endAfter } from '@flotilla/base';
 import { type MachineContext, waitUntil } from './context.ts';
@@ -13,8 +13,8 @@ export function findNode(api: ApiClient, name: string, signal: AbortSignal): Pro
 
 /** Says why a node is not Ready; undefined if it is. */
 export function whyNotReady(node: Node | undefined): string | undefined {
-  const ready = node?.status?.conditions?.find(({ type }) => type === 'Ready');
-  if (ready?.status === 'True') return undefined;
+  if (isReady(node)) return undefined;
+  const ready = findCondition(node, 'Ready');
   return ready
     ? `the node is not Ready: ${ready.message ?? ready.reason ?? ''}`
     : 'the kubelet has not registered the node';

@@ -1,5 +1,5 @@
 /** Gathers what `flotilla status` shows of a cluster of machines, and says what is wrong with it. */
-import { type ElectionStatus, type Node, configMaps, electionProblem, nodes } from '@flotilla/api';
+import { type ElectionStatus, type Node, configMaps, electionProblem, findCondition, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { durationMs, messageOf, timeoutSignal } from '@flotilla/base';
 import { readElections } from '../assembly/elections.ts';
@@ -171,7 +171,7 @@ async function askMembers(
 
 function nodeStatus(node: Node): NodeStatus {
   const { name, labels = {}, annotations = {} } = node.metadata;
-  const isSilent = node.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'Unknown');
+  const isSilent = findCondition(node, 'Ready')?.status === 'Unknown';
   return {
     name,
     role: serverLabel in labels ? 'server' : 'worker',

@@ -1,6 +1,6 @@
 /** The pod network of a host, as `join` and `leave` see it: a check that it works, and its removal. */
 import { rmSync } from 'node:fs';
-import { type Node, internalAddressOf, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
+import { type Node, internalAddressOf, isReady, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { type Dial, OperatingError, sleep, systemClock } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
@@ -65,9 +65,8 @@ async function listNodes(client: ApiClient, signal: AbortSignal): Promise<readon
 }
 
 /** A node that kubeadm joined has Kubernetes' kubelet, and no probe namespace. */
-function isReadyHost({ status }: Node): boolean {
-  const isReady = status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true;
-  return isReady && status.nodeInfo?.kubeletVersion.includes('+flotilla') === true;
+function isReadyHost(node: Node): boolean {
+  return isReady(node) && node.status?.nodeInfo?.kubeletVersion.includes('+flotilla') === true;
 }
 
 async function silentAmong(peers: readonly Node[], dial: Dial): Promise<readonly Node[]> {

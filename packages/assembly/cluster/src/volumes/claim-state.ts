@@ -1,19 +1,5 @@
 /** Finds a claim's data. The cluster's records say where it should be; only a kubelet knows the rest. */
-import {
-  type Node,
-  type PersistentVolume,
-  type PersistentVolumeClaim,
-  directoryOnNode,
-  everyNode,
-  missingVolumeRemedy,
-  nodeOfVolume,
-  nodes,
-  persistentVolumeClaims,
-  persistentVolumes,
-  recordedDirectories,
-  removedVolumesAnnotation,
-  volumeDirectoryName,
-} from '@flotilla/api';
+import { type Node, type PersistentVolume, type PersistentVolumeClaim, directoryOnNode, everyNode, isReady, missingVolumeRemedy, nodeOfVolume, nodes, persistentVolumeClaims, persistentVolumes, recordedDirectories, removedVolumesAnnotation, volumeDirectoryName } from '@flotilla/api';
 import { type VolumeAnswers, unlessNotFound } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import { type ClaimName, type QuietContext, unusable } from './context.ts';
@@ -30,10 +16,6 @@ export interface Finding extends Copy {
 
 /** The directories of a node, or why they are not known. */
 export type Listing = VolumeAnswers['list'] | string;
-
-export function isReady(node: Node | undefined): boolean {
-  return node?.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
-}
 
 /** Whether a person has said that the node's machine is off, by removing the node or with Kubernetes' taint for that. */
 export function isDeclaredOff(node: Node | undefined): boolean {

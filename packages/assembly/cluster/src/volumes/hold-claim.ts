@@ -7,22 +7,12 @@
  * there afterwards.
  */
 import { randomUUID } from 'node:crypto';
-import {
-  type PersistentVolume,
-  type Pod,
-  type VolumeHold,
-  holdAnnotation,
-  holdTimeoutMs,
-  nodeOfVolume,
-  pods,
-  readHold,
-  withAnnotations,
-} from '@flotilla/api';
+import { type PersistentVolume, type Pod, type VolumeHold, holdAnnotation, holdTimeoutMs, isReady, nodeOfVolume, pods, readHold, withAnnotations } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, messageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
-import { getVolume, isDeclaredOff, isReady, nodesWithData, surveyNodes } from './claim-state.ts';
+import { getVolume, isDeclaredOff, nodesWithData, surveyNodes } from './claim-state.ts';
 import { type ClaimName, type VolumeContext, unusable } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
 

@@ -1,17 +1,9 @@
 /** The problems with volumes that `flotilla status` shows. */
-import {
-  directoryOnNode,
-  holdTimeoutMs,
-  missingVolumesAnnotation,
-  nodeVolumesPath,
-  nodes,
-  persistentVolumes,
-  readHold,
-} from '@flotilla/api';
+import { directoryOnNode, holdTimeoutMs, isReady, missingVolumesAnnotation, nodeVolumesPath, nodes, persistentVolumes, readHold } from '@flotilla/api';
 import { isForbidden, nameKey } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import { type ClaimInfo, listClaims } from './claim-list.ts';
-import { isReady, judgeVolume, nodesWithData } from './claim-state.ts';
+import { judgeVolume, nodesWithData } from './claim-state.ts';
 import type { QuietContext } from './context.ts';
 
 type ClaimProblem = Pick<ClaimInfo, 'namespace' | 'name' | 'problem' | 'heldFor'>;

@@ -3,6 +3,7 @@
  * phase, unless something tells more: a reason, the progress of init containers, why a container waits or ended, that the pod is
  * going away.
  */
+import { findCondition, isReady } from '../conditions.ts';
 import { isFinished } from './lifecycle.ts';
 import type { Container, ContainerStateTerminated, ContainerStatus, Pod } from '../object.ts';
 import { age } from '../units/duration.ts';
@@ -36,7 +37,7 @@ function endText({ reason = '', signal = 0, exitCode }: ContainerStateTerminated
 }
 
 function hasCondition(pod: Pod, type: string): boolean {
-  return pod.status?.conditions?.some((condition) => condition.type === type && condition.status === 'True') === true;
+  return findCondition(pod, type)?.status === 'True';
 }
 
 interface InitProgress {
@@ -82,7 +83,7 @@ function mainState(statuses: readonly ContainerStatus[]): MainState {
 
 /** One container completed while another runs: the pod is not done. */
 function completedText(pod: Pod): string {
-  return hasCondition(pod, 'Ready') ? 'Running' : 'NotReady';
+  return isReady(pod) ? 'Running' : 'NotReady';
 }
 
 /** The phase, or what the status gives as reason, or that the pod is gated. */

@@ -2,11 +2,10 @@
  * Detaches a volume from a node where no pod needs it. A mounted volume stays attached, unless its node is considered
  * lost.
  */
-import { type Node, type VolumeAttachment, nodes, volumeAttachments } from '@flotilla/api';
+import { type Node, type VolumeAttachment, isReady, nodes, volumeAttachments } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext } from '../framework/controller.ts';
-import { readyOf } from '../node-lifecycle/conditions.ts';
 import { hasOutOfServiceTaint } from '../node-lifecycle/taints.ts';
 import { isManaged, writeListing } from './node-volumes.ts';
 
@@ -51,5 +50,5 @@ function waitMs(node: Node | undefined, { volume, attachment, unneededMs }: Unne
   if (!node) return attachment.status?.attached === true ? leftMs : 0;
   if (!isManaged(node)) return Infinity;
   if (node.status?.volumesInUse?.includes(volume) !== true || hasOutOfServiceTaint(node)) return 0;
-  return readyOf(node)?.status === 'True' ? Infinity : leftMs;
+  return isReady(node) ? Infinity : leftMs;
 }

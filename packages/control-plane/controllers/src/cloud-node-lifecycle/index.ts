@@ -1,8 +1,7 @@
 /** Asks the cloud provider about nodes that are not ready. A node is tainted while its machine is shut down, and deleted when it is gone. */
-import { type Node, nodes } from '@flotilla/api';
+import { type Node, isReady, nodes } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
-import { readyOf } from '../node-lifecycle/conditions.ts';
 
 const shutdownTaint = { key: 'node.cloudprovider.kubernetes.io/shutdown', effect: 'NoSchedule' } as const;
 /** The time between two questions about one machine. */
@@ -40,7 +39,7 @@ export const cloudNodeLifecycleController: ControllerDefinition = {
 
 /** A node without a provider id is not one of the provider's machines. */
 function isInDoubt(node: Node): boolean {
-  return node.spec.providerID !== undefined && readyOf(node)?.status !== 'True';
+  return node.spec.providerID !== undefined && !isReady(node);
 }
 
 function isTainted({ spec }: Node): boolean {

@@ -2,7 +2,7 @@
  * Load balancers without a cloud: every node serves a Service's ports at its own address, as in Swarm's routing mesh. A port belongs to
  * the first Service that asks for it. The status is the only durable record of that, and the proxies serve only the ports that it lists.
  */
-import { type EndpointSlice, type Node, type Service, internalAddressOf } from '@flotilla/api';
+import { type EndpointSlice, type Node, type Service, internalAddressOf, isReady } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import type { CloudProvider, ClusterView, LoadBalancers } from './provider.ts';
@@ -70,9 +70,7 @@ export function sharedAddressBalancers(
 
 /** The nodes that answer now. If none does, all are listed, because an empty status would give up the ports. */
 function servingNodes({ spec }: Service, nodes: readonly Node[], slices: readonly EndpointSlice[]): readonly Node[] {
-  const ready = nodes.filter(({ status }) =>
-    status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True'),
-  );
+  const ready = nodes.filter(isReady);
   const endpoints = slices.flatMap((slice) => slice.endpoints).filter(({ conditions }) => conditions?.ready !== false);
   const hasEndpoint = ({ metadata }: Node): boolean => endpoints.some(({ nodeName }) => nodeName === metadata.name);
   const serving = spec.externalTrafficPolicy === 'Local' ? ready.filter(hasEndpoint) : ready;

@@ -1,25 +1,10 @@
 /** DaemonSet: one pod on each node that it is for. */
-import {
-  type ControllerRevision,
-  type DaemonSet,
-  type DaemonSetStatus,
-  type Pod,
-  controllerRevisions,
-  daemonSets,
-  deepEqual,
-  generatedName,
-  isFinished,
-  isTerminating,
-  nodes,
-  pods,
-  sameWhenStored,
-  scaledValue,
-} from '@flotilla/api';
+import { type ControllerRevision, type DaemonSet, type DaemonSetStatus, type Pod, controllerRevisions, daemonSets, deepEqual, generatedName, isFinished, isReady, isTerminating, nodes, pods, sameWhenStored, scaledValue } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
-import { availableInMs, gatheringMs, isReady, olderFirst } from '../pod/state.ts';
+import { availableInMs, gatheringMs, olderFirst } from '../pod/state.ts';
 import {
   type RevisionHistory,
   revisionHistory,

@@ -1,8 +1,7 @@
 /** The annotation from which proxies measure how long a change of a pod or a Service takes to reach them. */
-import { type Endpoint, type EndpointSlice, type Service, pods } from '@flotilla/api';
+import { type Endpoint, type EndpointSlice, type Service, findCondition, pods } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
-import { conditionOf } from '../pod/state.ts';
 
 export const triggerTimeAnnotation = 'endpoints.kubernetes.io/last-change-trigger-time';
 
@@ -21,7 +20,7 @@ export function withTriggerTime(slice: EndpointSlice, { caches, service, slices 
   const transitions = slice.endpoints
     .filter((endpoint) => !known.has(stateOf(endpoint)))
     .flatMap(({ targetRef: { namespace, name = '' } = {} }) => caches.of(pods).get(nameKey({ namespace, name })) ?? [])
-    .flatMap((pod) => conditionOf(pod, 'Ready')?.lastTransitionTime ?? []);
+    .flatMap((pod) => findCondition(pod, 'Ready')?.lastTransitionTime ?? []);
   const time = slices.length === 0 ? service.metadata.creationTimestamp : transitions.sort()[0];
   const { [triggerTimeAnnotation]: _, ...others } = slice.metadata.annotations ?? {};
   const annotations = { ...others, ...(time !== undefined && { [triggerTimeAnnotation]: time }) };

@@ -2,8 +2,7 @@
  * Chooses the pods whose measurements count. A starting pod uses very much or nothing, so it says little about the
  * load.
  */
-import { type Pod, isTerminating } from '@flotilla/api';
-import { conditionOf } from '../pod/state.ts';
+import { type Pod, findCondition, isTerminating } from '@flotilla/api';
 import type { Sample, Samples } from './metrics.ts';
 
 /** After its start, a pod's processor time counts only while the pod is ready. */
@@ -45,7 +44,7 @@ export function podGroups(pods: readonly Pod[], { samples, isCpu, nowMs }: Measu
 }
 
 function isStarting(pod: Pod, { atMs, windowMs }: Sample, nowMs: number): boolean {
-  const ready = conditionOf(pod, 'Ready');
+  const ready = findCondition(pod, 'Ready');
   const { startTime } = pod.status ?? {};
   if (!ready || startTime === undefined) return true;
   const startMs = Date.parse(startTime);

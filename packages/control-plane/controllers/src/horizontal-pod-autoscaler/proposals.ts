@@ -1,16 +1,7 @@
 /** How many replicas each metric of an autoscaler asks for. */
-import {
-  type Container,
-  type Pod,
-  type ResourceList,
-  type autoscalingV2,
-  canonicalQuantity,
-  isFinished,
-  quantityMillis,
-} from '@flotilla/api';
+import { type Container, type Pod, type ResourceList, type autoscalingV2, canonicalQuantity, isFinished, isReady, quantityMillis } from '@flotilla/api';
 import { isUnreachable } from '@flotilla/api-client';
 import { createBoundedMap, memoizedWeakly, messageOf } from '@flotilla/base';
-import { isReady } from '../pod/state.ts';
 import type { MetricsReader, Samples } from './metrics.ts';
 import { podGroups } from './pod-groups.ts';
 import { type LoadTarget, type Tolerance, isWithin, replicasByPods } from './replica-count.ts';

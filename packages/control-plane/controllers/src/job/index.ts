@@ -2,19 +2,7 @@
  * Job: runs pods until enough have succeeded, or too many have failed. `count.ts` counts the finished pods, `outcome.ts` decides whether
  * the job is over, and `plan.ts` which pods it needs.
  */
-import {
-  type Job,
-  type JobCondition,
-  type Pod,
-  isControlledBy,
-  isFinished,
-  isTerminating,
-  jobs,
-  namespaces,
-  pods,
-  sameWhenStored,
-  timestamp,
-} from '@flotilla/api';
+import { type Job, type JobCondition, type Pod, isControlledBy, isFinished, isReady, isTerminating, jobs, namespaces, pods, sameWhenStored, timestamp } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import { patchCached } from '../caches/patch-cached.ts';
@@ -22,7 +10,7 @@ import type { ControllerContext, ControllerDefinition } from '../framework/contr
 import { type OwnWrites, createOwnWrites } from '../ownership/own-writes.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
-import { isActive, isReady } from '../pod/state.ts';
+import { isActive } from '../pod/state.ts';
 import { type Count, countEnds } from './count.ts';
 import { type Sync, countProgress, timedSync } from './metrics.ts';
 import { type Outcome, conditionOf, deadlineInMs, interimTypes, isOver, outcomeOf } from './outcome.ts';

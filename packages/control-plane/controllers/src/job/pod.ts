@@ -1,6 +1,5 @@
 /** A job's pods: how they are created, and how their state is read. */
-import { type Container, type EnvVar, type Job, type Pod, isTerminating } from '@flotilla/api';
-import { conditionOf } from '../pod/state.ts';
+import { type Container, type EnvVar, type Job, type Pod, findCondition, isTerminating } from '@flotilla/api';
 import type { PodWriter } from '../ownership/pod-writer.ts';
 
 export const trackingFinalizer = 'batch.kubernetes.io/job-tracking';
@@ -36,7 +35,7 @@ export function endedAtMs({ metadata, status }: Pod): number {
   const ends = (status?.containerStatuses ?? []).map(({ state }) => Date.parse(state?.terminated?.finishedAt ?? ''));
   const known = ends.filter((endMs) => !Number.isNaN(endMs));
   if (known.length > 0) return Math.max(...known);
-  const ready = conditionOf({ metadata, status } as Pod, 'Ready')?.lastTransitionTime;
+  const ready = findCondition({ metadata, status } as Pod, 'Ready')?.lastTransitionTime;
   return Date.parse(ready ?? metadata.deletionTimestamp ?? metadata.creationTimestamp ?? '') || 0;
 }
 

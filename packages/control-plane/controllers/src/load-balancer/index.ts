@@ -2,23 +2,11 @@
  * Gives each service of type LoadBalancer a load balancer of the cloud provider, and writes its addresses into the service's status.
  * Services get no finalizer. Instead the provider's list shows the load balancers whose services were deleted while no controller ran.
  */
-import {
-  type EndpointSlice,
-  type Node,
-  type Service,
-  type coreV1,
-  deepEqual,
-  endpointSlices,
-  internalAddressOf,
-  isTerminating,
-  nodes,
-  services,
-} from '@flotilla/api';
+import { type EndpointSlice, type Node, type Service, type coreV1, deepEqual, endpointSlices, findCondition, internalAddressOf, isTerminating, nodes, services } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import type { LoadBalancers } from '../cloud/provider.ts';
-import { readyOf } from '../node-lifecycle/conditions.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
 /** The time until a service that got no load balancer, or whose addresses may change, is tried again. */
@@ -113,5 +101,5 @@ function isBackend(node: Node): boolean {
 
 /** All of a node that may matter to a load balancer. */
 function backendOf(node: Node): readonly unknown[] {
-  return [isBackend(node), node.spec.providerID, readyOf(node)?.status, internalAddressOf(node)];
+  return [isBackend(node), node.spec.providerID, findCondition(node, 'Ready')?.status, internalAddressOf(node)];
 }

@@ -3,10 +3,6 @@ import type { Node, NodeCondition } from '@flotilla/api';
 
 const reported = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'];
 
-export function readyOf({ status }: Node): NodeCondition | undefined {
-  return status?.conditions?.find(({ type }) => type === 'Ready');
-}
-
 /** Every condition that the node itself reports becomes Unknown. */
 export function unknownConditions({ status }: Node, now: string): readonly NodeCondition[] {
   const known = status?.conditions ?? [];

@@ -4,7 +4,7 @@
  * last is remembered too: a lagging cache may show it again after the server was read directly, and that is no new
  * heartbeat.
  */
-import type { Lease, Node } from '@flotilla/api';
+import { type Lease, type Node, findCondition } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 
 export const nodeLeaseNamespace = 'kube-node-lease';
@@ -37,7 +37,7 @@ export function createHeartbeats(clock: Clock): Heartbeats {
 }
 
 /** Uses only what the node itself writes. This controller's own writes to the status must not look like a heartbeat. */
-function beatOf({ metadata, status }: Node, lease: Lease | undefined): string {
-  const ready = status?.conditions?.find(({ type }) => type === 'Ready');
-  return [metadata.uid, lease?.spec?.renewTime, ready?.lastHeartbeatTime].join(' ');
+function beatOf(node: Node, lease: Lease | undefined): string {
+  const ready = findCondition(node, 'Ready');
+  return [node.metadata.uid, lease?.spec?.renewTime, ready?.lastHeartbeatTime].join(' ');
 }

@@ -3,14 +3,13 @@
  * and the taint eviction about its conditions. The taints are removed when the heartbeats return. `zones.ts` limits how
  * fast nodes are emptied. A node's grace period is at least the duration of its own Lease.
  */
-import { type Lease, type Node, type Pod, type StringMap, leases, nodes, pods, timestamp } from '@flotilla/api';
+import { type Lease, type Node, type Pod, type StringMap, findCondition, isReady, leases, nodes, pods, timestamp } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { byNode } from '../pod/indexes.ts';
 import { markPod } from '../pod/removal.ts';
-import { isReady } from '../pod/state.ts';
-import { readyOf, unknownConditions } from './conditions.ts';
+import { unknownConditions } from './conditions.ts';
 import { createHeartbeats, nodeLeaseNamespace } from './heartbeats.ts';
 import { watchOwnOutages } from './own-outages.ts';
 import { hasEvictingTaint, wantedTaints } from './taints.ts';
@@ -78,9 +77,9 @@ export const nodeLifecycleController: ControllerDefinition = {
       const silent = await isSilent(cached, signal);
       const node = silent ? await asUnknown(context, cached, signal) : cached;
       // A node that is Unknown but not silent has just come back, or has a new grace period.
-      const hasFailed = silent || readyOf(node)?.status === 'False';
+      const hasFailed = silent || findCondition(node, 'Ready')?.status === 'False';
       const waitMs = await writeTaints(context, { node, hasFailed, zones }, signal);
-      if (readyOf(node) && readyOf(node)?.status !== 'True') await markPodsNotReady(context, node, signal);
+      if (findCondition(node, 'Ready') && !isReady(node)) await markPodsNotReady(context, node, signal);
       const graceMs = graceMsOf(cached);
       const silenceInMs = graceMs - silenceMsOf(cached);
       const lookInMs = Math.min(silenceInMs > 0 ? silenceInMs : graceMs, recheckMs);
@@ -113,7 +112,7 @@ async function asUnknown(
   node: Node,
   signal: AbortSignal,
 ): Promise<Node> {
-  if (readyOf(node)?.status === 'Unknown') return node;
+  if (findCondition(node, 'Ready')?.status === 'Unknown') return node;
   const conditions = unknownConditions(node, timestamp(clock.wallMs()));
   const message = `Node ${node.metadata.name} status is now: NodeNotReady`;
   recorder.record(node, { type: 'Normal', reason: 'NodeNotReady', message });

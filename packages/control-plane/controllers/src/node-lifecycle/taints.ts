@@ -1,6 +1,5 @@
 /** The taints that follow from a node's conditions. They keep new pods off the node, and evict those on it. */
-import type { Node, Taint } from '@flotilla/api';
-import { readyOf } from './conditions.ts';
+import { type Node, type Taint, findCondition } from '@flotilla/api';
 
 export const notReadyTaint = 'node.kubernetes.io/not-ready';
 export const unreachableTaint = 'node.kubernetes.io/unreachable';
@@ -23,7 +22,7 @@ export function hasOutOfServiceTaint({ spec }: Node): boolean {
 
 /** The taint that follows from a node's Ready condition; undefined for a node that is ready or has never reported. */
 export function healthTaintOf(node: Node): string | undefined {
-  switch (readyOf(node)?.status) {
+  switch (findCondition(node, 'Ready')?.status) {
     case 'False':
       return notReadyTaint;
     case 'Unknown':

@@ -11,9 +11,8 @@
  *
  * Nodes that fail together reach the end of their grace periods one by one. So a node that is late counts as not ready here.
  */
-import type { Node } from '@flotilla/api';
+import { type Node, isReady } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
-import { readyOf } from './conditions.ts';
 
 const normalPerSecond = 0.1;
 const cautiousPerSecond = 0.01;
@@ -75,7 +74,7 @@ export function createZones({ nodes, isLate, recoveryMs, clock }: ZonesOptions):
       return counted.value;
     };
   };
-  const isReady = (node: Node): boolean => readyOf(node)?.status === 'True';
+  const isReady = (node: Node): boolean => isReady(node);
   const expected = recent((all) => countZones(all, (node) => isReady(node) && !isLate(node)));
   return {
     allAreDown: recent((all) => all.length > 0 && !all.some(isReady)),

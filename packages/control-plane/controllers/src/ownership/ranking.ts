@@ -2,8 +2,8 @@
  * Which pods are deleted first when there are too many. In this order: without a node, pending, not ready, of low
  * deletion cost, on a node with more siblings, ready for a shorter time, restarted more often, younger.
  */
-import type { Pod } from '@flotilla/api';
-import { isReady, readySinceMs } from '../pod/state.ts';
+import { type Pod, isReady } from '@flotilla/api';
+import { readySinceMs } from '../pod/state.ts';
 
 const deletionCostAnnotation = 'controller.kubernetes.io/pod-deletion-cost';
 const phaseRanks: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Running: 2 };

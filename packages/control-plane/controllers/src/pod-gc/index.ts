@@ -2,11 +2,10 @@
  * Pod garbage collection: removes pods on nodes that no longer exist or are out of service, pods that were deleted before they
  * had a node, and the oldest of the finished ones beyond a threshold.
  */
-import { type Node, type Pod, isFinished, isTerminating, nodes, pods } from '@flotilla/api';
+import { type Node, type Pod, isFinished, isReady, isTerminating, nodes, pods } from '@flotilla/api';
 import { isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { readyOf } from '../node-lifecycle/conditions.ts';
 import { hasOutOfServiceTaint } from '../node-lifecycle/taints.ts';
 import { byNode } from '../pod/indexes.ts';
 import { markPod, removePod } from '../pod/removal.ts';
@@ -89,7 +88,7 @@ async function inBatches(all: readonly Pod[], act: (pod: Pod) => Promise<void>):
 
 /** Whether an administrator has marked the machine as off: its pods have ended. */
 function isOutOfService(node: Node): boolean {
-  return readyOf(node)?.status !== 'True' && hasOutOfServiceTaint(node);
+  return !isReady(node) && hasOutOfServiceTaint(node);
 }
 
 async function isGone({ client }: ControllerContext, name: string, signal: AbortSignal): Promise<boolean> {

@@ -1,8 +1,7 @@
 /** Conditions that controllers write into the status of a pod whose kubelet cannot. */
-import { type Pod, type PodCondition, pods, timestamp } from '@flotilla/api';
+import { type Pod, type PodCondition, findCondition, pods, timestamp } from '@flotilla/api';
 import { type ApiClient, isNotFound } from '@flotilla/api-client';
 import { patchCached } from '../caches/patch-cached.ts';
-import { conditionOf } from './state.ts';
 
 export type NewCondition = Pick<PodCondition, 'type' | 'status' | 'reason' | 'message'>;
 
@@ -17,7 +16,7 @@ export interface PodMark {
 /** Sets a condition, a phase or both, unless the pod has them already. A pod that is gone is no error. */
 export async function markPod(client: ApiClient, mark: PodMark, signal: AbortSignal): Promise<void> {
   const { pod, condition, phase = pod.status?.phase, nowMs } = mark;
-  const isKnown = !condition || conditionOf(pod, condition.type)?.status === condition.status;
+  const isKnown = !condition || findCondition(pod, condition.type)?.status === condition.status;
   if (isKnown && pod.status?.phase === phase) return;
   const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== condition?.type);
   const conditions = condition ? [...others, { ...condition, lastTransitionTime: timestamp(nowMs) }] : others;

@@ -1,13 +1,5 @@
 /** The state of a pod, as controllers need it. */
-import { type Pod, type PodCondition, deepEqual, isFinished, isTerminating } from '@flotilla/api';
-
-export function conditionOf(pod: Pod, type: string): PodCondition | undefined {
-  return pod.status?.conditions?.find((condition) => condition.type === type);
-}
-
-export function isReady(pod: Pod): boolean {
-  return conditionOf(pod, 'Ready')?.status === 'True';
-}
+import { type Pod, deepEqual, findCondition, isFinished, isTerminating } from '@flotilla/api';
 
 export function isActive(pod: Pod): boolean {
   return !isTerminating(pod) && !isFinished(pod);
@@ -15,7 +7,7 @@ export function isActive(pod: Pod): boolean {
 
 /** The time at which the pod became ready, milliseconds since the epoch. */
 export function readySinceMs(pod: Pod): number | undefined {
-  const condition = conditionOf(pod, 'Ready');
+  const condition = findCondition(pod, 'Ready');
   if (condition?.status !== 'True') return undefined;
   return condition.lastTransitionTime === undefined ? 0 : Date.parse(condition.lastTransitionTime);
 }

@@ -6,20 +6,9 @@
  * were created since the failure are evicted, one of a ReplicaSet at a time, and only while all its pods are available. A ReplicaSet
  * is left alone as soon as an eviction has not improved its spread.
  */
-import {
-  type Node,
-  type Pod,
-  type ReplicaSet,
-  nodes,
-  pods,
-  replicaSets,
-  requiredNodeMatcher,
-  timestamp,
-  tolerates,
-} from '@flotilla/api';
+import { type Node, type Pod, type ReplicaSet, findCondition, isReady, nodes, pods, replicaSets, requiredNodeMatcher, timestamp, tolerates } from '@flotilla/api';
 import { evictPod, isNotFound, isTooManyRequests, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { readyOf } from '../node-lifecycle/conditions.ts';
 import { hasEvictingTaint } from '../node-lifecycle/taints.ts';
 import { byController } from '../ownership/indexes.ts';
 import { availableInMs, isActive } from '../pod/state.ts';
@@ -56,10 +45,10 @@ export const rebalanceController: ControllerDefinition = {
     return async (name, signal) => {
       const node = caches.of(nodes).get(name);
       const failedAt = node && failedAtOf(node);
-      if (!node || failedAt === undefined || readyOf(node)?.status !== 'True') {
+      if (!node || failedAt === undefined || !isReady(node)) {
         returns.delete(name);
         if (node && failedAt === undefined && hasEvictingTaint(node)) {
-          const sinceMs = Date.parse(readyOf(node)?.lastTransitionTime ?? '') || clock.wallMs();
+          const sinceMs = Date.parse(findCondition(node, 'Ready')?.lastTransitionTime ?? '') || clock.wallMs();
           await annotate(context, node, timestamp(sinceMs), signal);
         }
         return undefined;

@@ -1,7 +1,7 @@
 /** The status of a StatefulSet, which follows from its members. */
-import { type Pod, type StatefulSet, type StatefulSetStatus, isTerminating } from '@flotilla/api';
+import { type Pod, type StatefulSet, type StatefulSetStatus, isReady, isTerminating } from '@flotilla/api';
 import type { RevisionHistory } from '../revisions/revision-history.ts';
-import { availableInMs, isReady } from '../pod/state.ts';
+import { availableInMs } from '../pod/state.ts';
 import { revisionOfPod } from './members.ts';
 
 export interface StatusInput {

@@ -4,23 +4,12 @@
  * The time of the toleration begins when the pod and the taint are first on the same node. Taints of the cluster have a time, so a new
  * leader continues the count. A taint that a user made has none, and counts from the moment when this term first saw it.
  */
-import {
-  type Node,
-  type Pod,
-  type Taint,
-  controllerOf,
-  isFinished,
-  isTerminating,
-  nodes,
-  pods,
-  tolerates,
-} from '@flotilla/api';
+import { type Node, type Pod, type Taint, controllerOf, findCondition, isFinished, isTerminating, nodes, pods, tolerates } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { notReadyTaint, unreachableTaint } from '../node-lifecycle/taints.ts';
 import { byNode } from '../pod/indexes.ts';
 import { markPod, removePod } from '../pod/removal.ts';
-import { conditionOf } from '../pod/state.ts';
 
 export const taintEvictionController: ControllerDefinition = {
   name: 'taint-eviction-controller',
@@ -57,7 +46,7 @@ export const taintEvictionController: ControllerDefinition = {
       if (isTerminating(pod) && !isUnreachable) return undefined;
       const nowMs = clock.wallMs();
       const metAtMs = ({ key: taint }: Taint): number => firstSeenMs.get(uid)?.get(taint) ?? nowMs;
-      const boundAtMs = Date.parse(conditionOf(pod, 'PodScheduled')?.lastTransitionTime ?? '') || 0;
+      const boundAtMs = Date.parse(findCondition(pod, 'PodScheduled')?.lastTransitionTime ?? '') || 0;
       const dueMs = taints.map((taint) => {
         const sinceMs =
           taint.timeAdded === undefined ? metAtMs(taint) : Math.max(Date.parse(taint.timeAdded), boundAtMs);

@@ -1,5 +1,5 @@
 /** The ports of their nodes that pods ask for (`hostPort`). */
-import { type Pod, isFinished, isTerminating } from '@flotilla/api';
+import { type Pod, isFinished, isReady, isTerminating } from '@flotilla/api';
 import { ipFamilyOf } from '@flotilla/base';
 import { type Endpoint, type Protocol, type Route, endpointKey, routeKey } from './route.ts';
 
@@ -10,13 +10,12 @@ import { type Endpoint, type Protocol, type Route, endpointKey, routeKey } from 
  */
 export function hostPortRoutes(pods: readonly Pod[], addresses: readonly string[]): readonly Route[] {
   const all = joined(routesOf(pods, addresses));
-  const ready = joined(routesOf(pods.filter(isReady), addresses));
+  const ready = joined(routesOf(pods.filter(isServing), addresses));
   return [...all].map(([key, route]) => ({ ...route, endpoints: (ready.get(key) ?? route).endpoints }));
 }
 
-function isReady(pod: Pod): boolean {
-  const { conditions = [] } = pod.status ?? {};
-  return !isTerminating(pod) && conditions.some(({ type, status }) => type === 'Ready' && status === 'True');
+function isServing(pod: Pod): boolean {
+  return !isTerminating(pod) && isReady(pod);
 }
 
 /** One route for each address and port. */

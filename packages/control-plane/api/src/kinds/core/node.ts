@@ -1,4 +1,5 @@
 /** Nodes: the machines. Stored under `minions`, as they were first called. */
+import { findCondition, isReady } from '../../conditions.ts';
 import type { Node, NodeSpec, Taint } from '../../object.ts';
 import { modelOf } from '../../schema/model-of.ts';
 import { withRoundedLists } from '../../amounts.ts';
@@ -18,10 +19,9 @@ import { amountErrors } from '../../validation/resource-names.ts';
 const unknown = '<unknown>';
 const rolePrefix = 'node-role.kubernetes.io/';
 
-function statusText({ spec, status }: Node): string {
-  const ready = status?.conditions?.find(({ type }) => type === 'Ready');
-  const word = ready === undefined ? 'Unknown' : ready.status === 'True' ? 'Ready' : 'NotReady';
-  return spec.unschedulable === true ? `${word},SchedulingDisabled` : word;
+function statusText(node: Node): string {
+  const word = isReady(node) ? 'Ready' : findCondition(node, 'Ready') ? 'NotReady' : 'Unknown';
+  return node.spec.unschedulable === true ? `${word},SchedulingDisabled` : word;
 }
 
 function rolesText({ metadata }: Node): string {

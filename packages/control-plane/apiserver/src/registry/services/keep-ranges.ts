@@ -2,7 +2,7 @@
  * Maintains the ServiceCIDRs. The server's own range is the one named `kubernetes`. Each is ready from the start. A
  * finalizer keeps a deleted one until no service has an address that only this range covers.
  */
-import { type ServiceCIDR, deepEqual, ipAddresses, isReason, serviceCidrs, timestamp } from '@flotilla/api';
+import { type ServiceCIDR, deepEqual, ipAddresses, isReady, isReason, serviceCidrs, timestamp } from '@flotilla/api';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
 import { prefixRange } from '@flotilla/etcd-client';
 import { decodableObjects } from '../../cache/version.ts';
@@ -109,10 +109,6 @@ async function settleRanges(options: KeepRangesOptions): Promise<boolean> {
     }
   }
   return isWaiting;
-}
-
-function isReady({ status }: ServiceCIDR): boolean {
-  return status?.conditions?.some(({ type, status: value }) => type === 'Ready' && value === 'True') === true;
 }
 
 /** Whether an address that services have lies in this range and in no other that stays. */
