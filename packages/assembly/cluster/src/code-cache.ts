@@ -6,23 +6,14 @@
  * Cached code runs with this user's rights, so it is kept only in a directory that belongs to this user and that nobody
  * else can enter. V8 does not check the code, so each file ends with a checksum.
  */
-import {
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readFileSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { cachedDataVersionTag } from 'node:v8';
 import { Script } from 'node:vm';
 import * as zlib from 'node:zlib';
+import { writeFileAtomically } from '@flotilla/base/atomic-file';
 
 /** The function of a script. It gets the variables of a module, and calls `keepCode` once all code that a start needs has run. */
 type ScriptFunction = (require: NodeJS.Require, filename: string, keepCode: () => void) => void;
@@ -113,8 +104,7 @@ function keep(path: string, code: Buffer): void {
   const sum = Buffer.alloc(sumBytes);
   sum.writeUInt32LE(crc32(code));
   try {
-    writeFileSync(`${path}.${process.pid}`, Buffer.concat([code, sum]), { mode: 0o600 });
-    renameSync(`${path}.${process.pid}`, path);
+    writeFileAtomically(path, Buffer.concat([code, sum]));
     removeOldest(dirname(path));
   } catch {
     // The disk is full, or the write is not permitted.

@@ -25,6 +25,7 @@ export {
   parseOptions,
 } from './config/options.ts';
 export { kubernetesYaml } from './config/kubernetes-yaml.ts';
+export { writeFileAtomically, writeFileDurably } from './disk/atomic-file.ts';
 export { crc32, crc32FromTables } from './disk/crc32.ts';
 export { followFile } from './disk/follow-file.ts';
 export { syncDirectory } from './disk/sync-directory.ts';

@@ -1,20 +1,15 @@
 /**
- * Atomic writes of small files, by writing a temporary file and renaming it. They are not synced, because a machine
- * crash also ends everything that they describe.
+ * Small JSON records on disk. They are replaced atomically but not synced, because a machine crash also ends everything
+ * that they describe.
  */
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { codeOf, writeFileAtomically } from '@flotilla/base';
 
+/** Writes the file atomically, with mode 0600, and creates its directory. */
 export function writeJson(path: string, value: unknown): void {
-  writeAtomically(path, JSON.stringify(value));
-}
-
-/** Writes a file atomically, with mode 0600. */
-export function writeAtomically(path: string, text: string): void {
   mkdirSync(dirname(path), { recursive: true });
-  writeFileSync(`${path}.tmp`, text, { mode: 0o600 });
-  renameSync(`${path}.tmp`, path);
+  writeFileAtomically(path, JSON.stringify(value));
 }
 
 /**

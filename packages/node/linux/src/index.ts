@@ -3,7 +3,7 @@ export { blockIoOf } from './block-io.ts';
 export { copyTree, digestTree } from './copy-tree.ts';
 export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';
 export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
-export { readJson, writeAtomically, writeJson } from './atomic-file.ts';
+export { readJson, writeJson } from './atomic-file.ts';
 export {
   type Cgroup,
   cgroupJoinFiles,

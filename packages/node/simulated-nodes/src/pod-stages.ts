@@ -10,7 +10,16 @@
  *
  * `jitter-delay` beside a `delay` makes it a time drawn between the two.
  */
-import { type ContainerStatus, type Pod, type PodCondition, type PodStatus, controllerOf, isFinished, isReady, timestamp } from '@flotilla/api';
+import {
+  type ContainerStatus,
+  type Pod,
+  type PodCondition,
+  type PodStatus,
+  controllerOf,
+  isFinished,
+  isReady,
+  timestamp,
+} from '@flotilla/api';
 import { durationMs } from '@flotilla/base';
 
 const failedStage = 'pod-container-running-failed.stage.kwok.x-k8s.io';

@@ -131,4 +131,3 @@ function isEvictable(autoscaler: VerticalPodAutoscaler, pod: Pod, nowMs: number)
 function wasOomKilled({ status }: Pod): boolean {
   return (status?.containerStatuses ?? []).some((container) => oomKilledAtMs(container) !== undefined);
 }
-

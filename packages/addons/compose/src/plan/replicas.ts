@@ -1,5 +1,15 @@
 /** The state of a service's replicas, from its pods and workloads. */
-import { type Event, type Job, type Pod, findCondition, isFinished, isReady, isTerminating, missingImageVolumes, secondsToBecomeHealthy } from '@flotilla/api';
+import {
+  type Event,
+  type Job,
+  type Pod,
+  findCondition,
+  isFinished,
+  isReady,
+  isTerminating,
+  missingImageVolumes,
+  secondsToBecomeHealthy,
+} from '@flotilla/api';
 import { revisionLabel } from '../stack-service/names.ts';
 import type { Task } from '../stack-service/stack-service.ts';
 import { revisionOf, usesImageHealthcheck } from './pod-template.ts';

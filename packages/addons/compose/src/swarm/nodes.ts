@@ -1,5 +1,13 @@
 /** Swarm's nodes. A node's ID is its name, and its labels are those of the Node that are not Kubernetes' own. */
-import { type Node, type StringMap, internalAddressOf, isReady, nodes as nodeKind, quantityMillis, quantityUnits } from '@flotilla/api';
+import {
+  type Node,
+  type StringMap,
+  internalAddressOf,
+  isReady,
+  nodes as nodeKind,
+  quantityMillis,
+  quantityUnits,
+} from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import { managerLabel } from '../plan/placement.ts';
 import {

@@ -1,5 +1,15 @@
 /** Reports the child's version and capacity in its ManagedCluster: soon after a change, and otherwise every three minutes. */
-import { type Amounts, type Node, amountsOf, deepEqual, findCondition, nodes, resourceListOf, sumOf, timestamp } from '@flotilla/api';
+import {
+  type Amounts,
+  type Node,
+  amountsOf,
+  deepEqual,
+  findCondition,
+  nodes,
+  resourceListOf,
+  sumOf,
+  timestamp,
+} from '@flotilla/api';
 import { type ApiClient, type KubeconfigOptions, type ObjectName, isConflict } from '@flotilla/api-client';
 import { openRestConnection } from '@flotilla/api-client/rest';
 import { type Clock, type Logger, OperatingError, messageOf, sleep } from '@flotilla/base';
@@ -64,9 +74,7 @@ function capacityOf(all: readonly Node[]): ClusterReport {
     const { cpu = '0', memory = '0', pods = '0' } = resourceListOf(sum);
     return { cpu, memory, pods };
   };
-  const readiness = all.map(
-    (node) => findCondition(node, 'Ready')?.status ?? 'Unknown',
-  );
+  const readiness = all.map((node) => findCondition(node, 'Ready')?.status ?? 'Unknown');
   const count = (status: string): number => readiness.filter((one) => one === status).length;
   return {
     capacity: total('capacity'),

@@ -6,10 +6,9 @@ import { createReadStream, createWriteStream, mkdirSync, statSync } from 'node:f
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, codeOf, messageOf, writeFileDurably } from '@flotilla/base';
 import { Decrypter, Encrypter } from 'age-encryption';
 import { extract, pack } from 'tar-stream';
-import { writeDurably } from './durable-file.ts';
 
 export interface Archive {
   readonly file: string;
@@ -57,7 +56,7 @@ export async function unpackMembers(plain: AsyncIterable<Uint8Array>, { director
 export async function writeArchive({ file, passphrase }: Archive, members: Members): Promise<void> {
   const encrypter = new Encrypter();
   encrypter.setPassphrase(passphrase);
-  await writeDurably(file, await encrypter.encrypt(webStream(packMembers(members))));
+  await writeFileDurably(file, await encrypter.encrypt(webStream(packMembers(members))), { temporary: `${file}.part` });
 }
 
 /** @throws OperatingError `WRONG_PASSPHRASE`, `BACKUP_DAMAGED` */

@@ -3,11 +3,10 @@ import { rmSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, durationMs } from '@flotilla/base';
+import { OperatingError, durationMs, writeFileDurably } from '@flotilla/base';
 import { snapshotStatus } from '@flotilla/brain';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import { snapshotSchedule } from '../trust/objects.ts';
-import { writeDurably } from './durable-file.ts';
 import type { Snapshot } from './snapshot-files.ts';
 
 export interface Schedule {
@@ -68,7 +67,7 @@ export async function saveSnapshot(etcd: EtcdClient, file: string, signal: Abort
   const { bavail, bsize } = statfsSync(dirname(file));
   if (bavail * bsize < dbSizeInUseBytes + spareBytes)
     throw new OperatingError('NO_SPACE', `the disk is too full for ${file}`);
-  await writeDurably(file, etcd.maintenance.snapshot(own, { signal }));
+  await writeFileDurably(file, etcd.maintenance.snapshot(own, { signal }), { temporary: `${file}.part` });
   try {
     const { revision } = await snapshotStatus(file);
     if (revision >= header.revision) return revision;

@@ -2,7 +2,6 @@
  * `PROJECT/.flotilla/project-id`: the id by which a renamed project finds its clusters. It is no secret. It is not trusted
  * either, because a container that mounts the project can put anything in its place.
  */
-import { randomUUID } from 'node:crypto';
 import {
   closeSync,
   constants,
@@ -11,12 +10,11 @@ import {
   mkdirSync,
   openSync,
   readSync,
-  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { OperatingError, codeOf } from '@flotilla/base';
+import { OperatingError, codeOf, writeFileAtomically } from '@flotilla/base';
 import { projectMarker } from '../state/state-directory.ts';
 import { projectIdPattern } from '../state/state-home.ts';
 
@@ -62,13 +60,7 @@ export function writePointer(project: string, id: string): void {
   const ignoreFile = join(directory, '.gitignore');
   if (!lstatSync(ignoreFile, { throwIfNoEntry: false })) writeFileSync(ignoreFile, '*\n', { flag: 'wx' });
   if (pointsTo(project, id)) return;
-  const draft = `${file}.${randomUUID()}`;
-  try {
-    writeFileSync(draft, `${id}\n`, { flag: 'wx', flush: true });
-    renameSync(draft, file);
-  } finally {
-    rmSync(draft, { force: true });
-  }
+  writeFileAtomically(file, `${id}\n`, { mode: 0o666, flush: true });
 }
 
 /** Removes the pointer if it has this id. Its directory stays, and keeps marking the top of the project. */

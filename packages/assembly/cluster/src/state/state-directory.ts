@@ -34,9 +34,9 @@
  *   snapshots/           a server's snapshots of the store
  *   restore.json         how far `flotilla restore --repository` has come
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, codeOf, messageOf, writeFileAtomically } from '@flotilla/base';
 import { checkOwnDirectory } from './ownership.ts';
 
 export interface StateDirectory {
@@ -186,11 +186,9 @@ interface ReplaceOptions {
   readonly flush?: boolean;
 }
 
-/** Replaces a file atomically: a reader sees the old or the new content. An equal one stays, so a restart needs no free disk space. */
+/** Calls `writeFileAtomically` unless the file already has this content and mode, so that a restart needs no free disk space. */
 export function replaceFile(file: string, content: string, { mode = 0o600, flush = false }: ReplaceOptions = {}): void {
   const hasMode = ((statSync(file, { throwIfNoEntry: false })?.mode ?? 0) & 0o777) === mode;
   if (hasMode && readFileSync(file, 'utf8') === content) return;
-  const temporary = `${file}.${process.pid}.new`;
-  writeFileSync(temporary, content, { mode, flush });
-  renameSync(temporary, file);
+  writeFileAtomically(file, content, { mode, flush });
 }

@@ -1,12 +1,11 @@
 /** `flotilla volume export` and `import`: between a claim and an archive on this machine, which may be compressed. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { createReadStream, createWriteStream, existsSync, lstatSync, renameSync, rmSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { createReadStream, createWriteStream, existsSync, lstatSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, codeOf, syncDirectory, readTail } from '@flotilla/base';
+import { OperatingError, codeOf, readTail, writeFileDurably } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { listClaimPods } from './claim-pods.ts';
 import type { ClaimName, VolumeContext } from './context.ts';
@@ -46,17 +45,8 @@ export async function exportClaim(
   // A link, a device or a pipe must not be replaced.
   if (lstatSync(target, { throwIfNoEntry: false })?.isFile() === false)
     return pipeline(bytes, createWriteStream(target, { mode: 0o600 }));
-  const draft = join(dirname(target), `.export-${randomBytes(6).toString('hex')}`);
-  const file = await open(draft, 'wx', 0o600);
-  try {
-    for await (const chunk of bytes) await file.writeFile(chunk);
-    await file.sync();
-    renameSync(draft, target);
-    await syncDirectory(dirname(target));
-  } finally {
-    await file.close();
-    rmSync(draft, { force: true });
-  }
+  const temporary = join(dirname(target), `.export-${randomBytes(6).toString('hex')}`);
+  await writeFileDurably(target, bytes, { temporary });
 }
 
 /** @throws OperatingError `ARCHIVE_FAILED`; what `replaceClaim` throws */

@@ -1,5 +1,20 @@
 /** Finds a claim's data. The cluster's records say where it should be; only a kubelet knows the rest. */
-import { type Node, type PersistentVolume, type PersistentVolumeClaim, directoryOnNode, everyNode, isReady, missingVolumeRemedy, nodeOfVolume, nodes, persistentVolumeClaims, persistentVolumes, recordedDirectories, removedVolumesAnnotation, volumeDirectoryName } from '@flotilla/api';
+import {
+  type Node,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  directoryOnNode,
+  everyNode,
+  isReady,
+  missingVolumeRemedy,
+  nodeOfVolume,
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  recordedDirectories,
+  removedVolumesAnnotation,
+  volumeDirectoryName,
+} from '@flotilla/api';
 import { type VolumeAnswers, unlessNotFound } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import { type ClaimName, type QuietContext, unusable } from './context.ts';

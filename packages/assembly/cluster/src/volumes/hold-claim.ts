@@ -7,7 +7,18 @@
  * there afterwards.
  */
 import { randomUUID } from 'node:crypto';
-import { type PersistentVolume, type Pod, type VolumeHold, holdAnnotation, holdTimeoutMs, isReady, nodeOfVolume, pods, readHold, withAnnotations } from '@flotilla/api';
+import {
+  type PersistentVolume,
+  type Pod,
+  type VolumeHold,
+  holdAnnotation,
+  holdTimeoutMs,
+  isReady,
+  nodeOfVolume,
+  pods,
+  readHold,
+  withAnnotations,
+} from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, messageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';

@@ -1,5 +1,14 @@
 /** The problems with volumes that `flotilla status` shows. */
-import { directoryOnNode, holdTimeoutMs, isReady, missingVolumesAnnotation, nodeVolumesPath, nodes, persistentVolumes, readHold } from '@flotilla/api';
+import {
+  directoryOnNode,
+  holdTimeoutMs,
+  isReady,
+  missingVolumesAnnotation,
+  nodeVolumesPath,
+  nodes,
+  persistentVolumes,
+  readHold,
+} from '@flotilla/api';
 import { isForbidden, nameKey } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import { type ClaimInfo, listClaims } from './claim-list.ts';

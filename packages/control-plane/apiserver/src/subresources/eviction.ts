@@ -2,7 +2,31 @@
  * `pods/eviction`: deletes a pod if its disruption budget allows. One allowed disruption is first subtracted from the
  * budget's status, in an update of the version that was read. So two evictions never use the same one.
  */
-import { type DeleteOptions, type Eviction, type Pod, type PodDisruptionBudget, type Target, addressed, bodyType, checkDeleteOptions, checkPreconditions, decodeBody, evictionModel, forbidden, internalError, isFinished, isReady, isReason, isTerminating, matchesLabels, podDisruptionBudgets, requirementsOf, resourceOf, timestamp, tooManyRequests } from '@flotilla/api';
+import {
+  type DeleteOptions,
+  type Eviction,
+  type Pod,
+  type PodDisruptionBudget,
+  type Target,
+  addressed,
+  bodyType,
+  checkDeleteOptions,
+  checkPreconditions,
+  decodeBody,
+  evictionModel,
+  forbidden,
+  internalError,
+  isFinished,
+  isReady,
+  isReason,
+  isTerminating,
+  matchesLabels,
+  podDisruptionBudgets,
+  requirementsOf,
+  resourceOf,
+  timestamp,
+  tooManyRequests,
+} from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import { parseVersion } from '../cache/version.ts';
 import { everything } from '../registry/read-options.ts';

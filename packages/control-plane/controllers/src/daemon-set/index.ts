@@ -1,5 +1,21 @@
 /** DaemonSet: one pod on each node that it is for. */
-import { type ControllerRevision, type DaemonSet, type DaemonSetStatus, type Pod, controllerRevisions, daemonSets, deepEqual, generatedName, isFinished, isReady, isTerminating, nodes, pods, sameWhenStored, scaledValue } from '@flotilla/api';
+import {
+  type ControllerRevision,
+  type DaemonSet,
+  type DaemonSetStatus,
+  type Pod,
+  controllerRevisions,
+  daemonSets,
+  deepEqual,
+  generatedName,
+  isFinished,
+  isReady,
+  isTerminating,
+  nodes,
+  pods,
+  sameWhenStored,
+  scaledValue,
+} from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';

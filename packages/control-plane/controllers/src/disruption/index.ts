@@ -2,7 +2,24 @@
  * Disruption: writes into each budget's status how many of its pods may be evicted now. An eviction subtracts one from
  * that number. The pod then counts as gone, but for at most two minutes if it is not deleted.
  */
-import { type KubeObject, type Pod, type PodDisruptionBudget, type PodDisruptionBudgetStatus, controllerOf, deployments, isReady, isTerminating, matchesLabels, podDisruptionBudgets, pods, replicaSets, requirementsOf, sameWhenStored, scaledValue, timestamp } from '@flotilla/api';
+import {
+  type KubeObject,
+  type Pod,
+  type PodDisruptionBudget,
+  type PodDisruptionBudgetStatus,
+  controllerOf,
+  deployments,
+  isReady,
+  isTerminating,
+  matchesLabels,
+  podDisruptionBudgets,
+  pods,
+  replicaSets,
+  requirementsOf,
+  sameWhenStored,
+  scaledValue,
+  timestamp,
+} from '@flotilla/api';
 import { isNotFound, isUnreachable, keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { CachedResource } from '../caches/every-resource.ts';

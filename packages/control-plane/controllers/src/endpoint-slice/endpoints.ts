@@ -1,5 +1,16 @@
 /** Endpoints of a service, computed from pods: address, conditions, and the ports that each pod gives to the service's names. */
-import { type Endpoint, type EndpointPort, type Node, type Pod, type Service, type ServicePort, heldAddresses, isReady, isTerminating, namedPort } from '@flotilla/api';
+import {
+  type Endpoint,
+  type EndpointPort,
+  type Node,
+  type Pod,
+  type Service,
+  type ServicePort,
+  heldAddresses,
+  isReady,
+  isTerminating,
+  namedPort,
+} from '@flotilla/api';
 
 export type AddressFamily = 'IPv4' | 'IPv6';
 

@@ -1,5 +1,14 @@
 /** How many replicas each metric of an autoscaler asks for. */
-import { type Container, type Pod, type ResourceList, type autoscalingV2, canonicalQuantity, isFinished, isReady, quantityMillis } from '@flotilla/api';
+import {
+  type Container,
+  type Pod,
+  type ResourceList,
+  type autoscalingV2,
+  canonicalQuantity,
+  isFinished,
+  isReady,
+  quantityMillis,
+} from '@flotilla/api';
 import { isUnreachable } from '@flotilla/api-client';
 import { createBoundedMap, memoizedWeakly, messageOf } from '@flotilla/base';
 import type { MetricsReader, Samples } from './metrics.ts';

@@ -2,7 +2,20 @@
  * Job: runs pods until enough have succeeded, or too many have failed. `count.ts` counts the finished pods, `outcome.ts` decides whether
  * the job is over, and `plan.ts` which pods it needs.
  */
-import { type Job, type JobCondition, type Pod, isControlledBy, isFinished, isReady, isTerminating, jobs, namespaces, pods, sameWhenStored, timestamp } from '@flotilla/api';
+import {
+  type Job,
+  type JobCondition,
+  type Pod,
+  isControlledBy,
+  isFinished,
+  isReady,
+  isTerminating,
+  jobs,
+  namespaces,
+  pods,
+  sameWhenStored,
+  timestamp,
+} from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import { patchCached } from '../caches/patch-cached.ts';

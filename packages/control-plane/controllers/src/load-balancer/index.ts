@@ -2,7 +2,19 @@
  * Gives each service of type LoadBalancer a load balancer of the cloud provider, and writes its addresses into the service's status.
  * Services get no finalizer. Instead the provider's list shows the load balancers whose services were deleted while no controller ran.
  */
-import { type EndpointSlice, type Node, type Service, type coreV1, deepEqual, endpointSlices, findCondition, internalAddressOf, isTerminating, nodes, services } from '@flotilla/api';
+import {
+  type EndpointSlice,
+  type Node,
+  type Service,
+  type coreV1,
+  deepEqual,
+  endpointSlices,
+  findCondition,
+  internalAddressOf,
+  isTerminating,
+  nodes,
+  services,
+} from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';

@@ -3,7 +3,18 @@
  * and the taint eviction about its conditions. The taints are removed when the heartbeats return. `zones.ts` limits how
  * fast nodes are emptied. A node's grace period is at least the duration of its own Lease.
  */
-import { type Lease, type Node, type Pod, type StringMap, findCondition, isReady, leases, nodes, pods, timestamp } from '@flotilla/api';
+import {
+  type Lease,
+  type Node,
+  type Pod,
+  type StringMap,
+  findCondition,
+  isReady,
+  leases,
+  nodes,
+  pods,
+  timestamp,
+} from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';

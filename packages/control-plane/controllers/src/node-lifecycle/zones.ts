@@ -74,7 +74,6 @@ export function createZones({ nodes, isLate, recoveryMs, clock }: ZonesOptions):
       return counted.value;
     };
   };
-  const isReady = (node: Node): boolean => isReady(node);
   const expected = recent((all) => countZones(all, (node) => isReady(node) && !isLate(node)));
   return {
     allAreDown: recent((all) => all.length > 0 && !all.some(isReady)),

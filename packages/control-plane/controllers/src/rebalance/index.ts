@@ -6,7 +6,19 @@
  * were created since the failure are evicted, one of a ReplicaSet at a time, and only while all its pods are available. A ReplicaSet
  * is left alone as soon as an eviction has not improved its spread.
  */
-import { type Node, type Pod, type ReplicaSet, findCondition, isReady, nodes, pods, replicaSets, requiredNodeMatcher, timestamp, tolerates } from '@flotilla/api';
+import {
+  type Node,
+  type Pod,
+  type ReplicaSet,
+  findCondition,
+  isReady,
+  nodes,
+  pods,
+  replicaSets,
+  requiredNodeMatcher,
+  timestamp,
+  tolerates,
+} from '@flotilla/api';
 import { evictPod, isNotFound, isTooManyRequests, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { hasEvictingTaint } from '../node-lifecycle/taints.ts';

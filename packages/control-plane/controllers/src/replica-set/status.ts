@@ -1,5 +1,14 @@
 /** The status of a ReplicaSet or ReplicationController, which follows from its pods. */
-import { type Pod, type ReplicaSet, type ReplicaSetCondition, isReady, isTerminating, matchesLabels, requirementsOfMap, timestamp } from '@flotilla/api';
+import {
+  type Pod,
+  type ReplicaSet,
+  type ReplicaSetCondition,
+  isReady,
+  isTerminating,
+  matchesLabels,
+  requirementsOfMap,
+  timestamp,
+} from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
 import { availableInMs, isActive } from '../pod/state.ts';
 import type { Replicated } from './replicas.ts';

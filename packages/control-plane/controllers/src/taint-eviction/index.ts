@@ -4,7 +4,18 @@
  * The time of the toleration begins when the pod and the taint are first on the same node. Taints of the cluster have a time, so a new
  * leader continues the count. A taint that a user made has none, and counts from the moment when this term first saw it.
  */
-import { type Node, type Pod, type Taint, controllerOf, findCondition, isFinished, isTerminating, nodes, pods, tolerates } from '@flotilla/api';
+import {
+  type Node,
+  type Pod,
+  type Taint,
+  controllerOf,
+  findCondition,
+  isFinished,
+  isTerminating,
+  nodes,
+  pods,
+  tolerates,
+} from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { notReadyTaint, unreachableTaint } from '../node-lifecycle/taints.ts';

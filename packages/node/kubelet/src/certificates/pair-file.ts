@@ -1,11 +1,12 @@
 /** A certificate with its key in one file, as Kubernetes' kubelet keeps them: `kubelet-client-current.pem`. */
-import { readFileSync } from 'node:fs';
-import { codeOf } from '@flotilla/base';
-import { writeAtomically } from '@flotilla/linux';
+import { mkdirSync, readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { codeOf, writeFileAtomically } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 
 export function writePair(file: string, { certificate, key }: KeyPair): void {
-  writeAtomically(file, certificate + key);
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileAtomically(file, certificate + key);
 }
 
 /** Undefined where there is no such file. Both parts are the whole file: readers of PEM take the block that they need. */

@@ -10,10 +10,10 @@
  * - It is also removed if it exceeds the limits of `kept-layer-limits.ts`.
  */
 import { randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Pod, type Service, dockerAnnotations, isFinished, podResources, quantityUnits } from '@flotilla/api';
-import { type Clock, OperatingError, isRecord } from '@flotilla/base';
+import { type Clock, OperatingError, isRecord, writeFileAtomically } from '@flotilla/base';
 import { type DirectoryUsage, directoryUsageOf, readJson, removeTree } from '@flotilla/linux';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { identityOf } from '../pod/pod-identity.ts';
@@ -183,9 +183,7 @@ function wantedCount({ namespace, service, key }: LayerUse, services: readonly S
 
 /** The record is synced, because a layer whose record is lost in a power failure would be removed. */
 function writeUse(layer: string, use: LayerUse): void {
-  const path = join(layer, recordName);
-  writeFileSync(`${path}.tmp`, JSON.stringify(use), { flush: true });
-  renameSync(`${path}.tmp`, path);
+  writeFileAtomically(join(layer, recordName), JSON.stringify(use), { mode: 0o666, flush: true });
 }
 
 function isLayerUse(value: unknown): value is LayerUse {

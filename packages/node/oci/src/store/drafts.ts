@@ -4,10 +4,10 @@
  * `<place>-draft-<pid>-<start time>-<random>`.
  */
 import { randomBytes } from 'node:crypto';
-import { readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, renameSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { codeOf, writeFileDurably } from '@flotilla/base';
 import { identifyChild, isRunning, readBootId } from '@flotilla/linux';
 
 /** An abandoned draft is garbage after this time. */
@@ -26,11 +26,9 @@ export async function commitDraft(draft: string, place: string): Promise<void> {
   await sync(dirname(place));
 }
 
-/** Replaces a small file durably. */
+/** Replaces a small file durably. Its temporary file is a draft, so that a sweep leaves it alone. */
 export function writeDurably(place: string, content: string | Uint8Array): Promise<void> {
-  const draft = draftPath(place);
-  writeFileSync(draft, content, { mode: 0o600 });
-  return commitDraft(draft, place);
+  return writeFileDurably(place, content, { temporary: draftPath(place) });
 }
 
 async function sync(path: string): Promise<void> {

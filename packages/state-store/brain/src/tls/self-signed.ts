@@ -6,19 +6,9 @@
  * Invariant: the two files of a pair are there together only when both are whole and belong to each other.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { type Logger, OperatingError, messageOf } from '@flotilla/base';
+import { type Logger, OperatingError, messageOf, writeFileAtomically } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { syncDirectoryNow } from '@flotilla/base/sync-directory';
 import type { PairFiles, SelfSigned } from './options.ts';
@@ -87,19 +77,7 @@ function save(
   // Files of another pair must be gone before the first file of this one exists.
   for (const file of [cert, key]) rmSync(file, { force: true });
   syncDirectoryNow(directory);
-  replace(key, { content: content.key, mode: 0o600 });
-  replace(cert, { content: content.certificate, mode: 0o644 });
+  writeFileAtomically(key, content.key, { mode: 0o600, flush: true });
+  writeFileAtomically(cert, content.certificate, { mode: 0o644, flush: true });
   for (const path of [directory, dirname(directory), dataDir]) syncDirectoryNow(path);
-}
-
-function replace(file: string, { content, mode }: { readonly content: string; readonly mode: number }): void {
-  const temporary = `${file}.${process.pid}.new`;
-  const descriptor = openSync(temporary, 'w', mode);
-  try {
-    writeFileSync(descriptor, content);
-    fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
-  renameSync(temporary, file);
 }

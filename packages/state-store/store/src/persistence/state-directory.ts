@@ -7,21 +7,10 @@
  *
  * Short operations are synchronous. They run at the start, when other parts of the process keep the thread pool busy.
  */
-import {
-  type Dirent,
-  closeSync,
-  fsync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  readdirSync,
-  renameSync,
-  writeFileSync,
-} from 'node:fs';
+import { type Dirent, mkdirSync, readFileSync, readdirSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { codeOf, syncDirectory } from '@flotilla/base';
+import { codeOf, writeFileAtomically, writeFileDurably } from '@flotilla/base';
 import { copyAtRest } from './generation-copy.ts';
 import type { MemoryDatabases } from './database/memory-database.ts';
 import type { SyncOptions } from './database/state-database.ts';
@@ -61,10 +50,9 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
     },
     async writeCurrent(record) {
       mkdirSync(path, { recursive: true });
-      const temporaryPath = `${currentPath}.new`;
-      await write(temporaryPath, record, { syncs });
-      renameSync(temporaryPath, currentPath);
-      if (syncs) await syncDirectory(path);
+      const temporary = `${currentPath}.new`;
+      if (syncs) await writeFileDurably(currentPath, record, { temporary });
+      else writeFileAtomically(currentPath, record, { temporary });
     },
     async generations() {
       try {
@@ -110,16 +98,6 @@ export function createMemoryStateDirectory(path: string, { batches, copy, sizeOf
     },
     sizeOf: (name) => Promise.resolve(sizeOf(prefix + name)),
   };
-}
-
-async function write(path: string, bytes: Uint8Array, { syncs }: { readonly syncs: boolean }): Promise<void> {
-  const descriptor = openSync(path, 'w', 0o600);
-  try {
-    writeFileSync(descriptor, bytes);
-    if (syncs) await promisify(fsync)(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
 }
 
 /** The directory may have been deleted, together with its database. */

@@ -2,11 +2,10 @@
  * Runs the backup hooks of pods. A post-backup hook is recorded in the store before any pre-backup hook starts, and stays
  * there until it has run or its pod is gone. So it runs at least once, whatever happens to the server in between.
  */
-import { type Pod, isFinished, nodes, pods } from '@flotilla/api';
+import { type Pod, isFinished, isReady, nodes, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
 import { execInPod } from '../../pod-exec.ts';
-import { isReady } from '../../volumes/claim-state.ts';
 import { type PodHook, parseHook } from '../schedule/hooks.ts';
 import type { BackupLock } from '../schedule/lock.ts';
 import { readRecords } from '../schedule/records.ts';

@@ -1,0 +1,79 @@
+import { closeSync, mkdirSync, openSync, readFileSync, readdirSync, statSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { writeFileAtomically, writeFileDurably } from '@flotilla/base';
+
+type Write = (file: string, content: string, options?: { mode?: number; temporary?: string }) => Promise<void>;
+
+const writers: Record<string, Write> = {
+  writeFileAtomically: async (file, content, options) => writeFileAtomically(file, content, options),
+  'writeFileAtomically with flush': async (file, content, options) =>
+    writeFileAtomically(file, content, { ...options, flush: true }),
+  writeFileDurably,
+};
+
+for (const [name, write] of Object.entries(writers)) {
+  t.test(`${name} replaces a file, and a reader that has it open keeps the old content`, async (t) => {
+    const directory = t.testdir({ file: 'old' });
+    const file = join(directory, 'file');
+    const reader = openSync(file, 'r');
+    t.teardown(() => closeSync(reader));
+    await write(file, 'new');
+    t.equal(readFileSync(file, 'utf8'), 'new');
+    t.equal(readFileSync(reader, 'utf8'), 'old');
+    t.strictSame(readdirSync(directory), ['file']);
+  });
+
+  t.test(`${name} makes the file private, unless a mode is given`, async (t) => {
+    const file = join(t.testdir({ file: 'old' }), 'file');
+    await write(file, 'secret');
+    t.equal(statSync(file).mode & 0o777, 0o600);
+    await write(file, 'script', { mode: 0o700 });
+    t.equal(statSync(file).mode & 0o777, 0o700);
+  });
+
+  t.test(`${name} follows no symbolic link at the file's or the temporary path`, async (t) => {
+    const directory = t.testdir({ victim: 'untouched' });
+    const [file, temporary] = [join(directory, 'file'), join(directory, 'file.part')];
+    for (const link of [file, temporary]) symlinkSync('victim', link);
+    await write(file, 'new', { temporary });
+    t.equal(readFileSync(join(directory, 'victim'), 'utf8'), 'untouched');
+    t.equal(readFileSync(file, 'utf8'), 'new');
+    t.strictSame(readdirSync(directory).sort(), ['file', 'victim']);
+  });
+
+  t.test(`${name} leaves no temporary file if the rename fails`, async (t) => {
+    const directory = t.testdir();
+    mkdirSync(join(directory, 'file'));
+    await t.rejects(write(join(directory, 'file'), 'new'), { code: 'EISDIR' });
+    t.strictSame(readdirSync(directory), ['file']);
+  });
+}
+
+t.test('a stream replaces the file only when it has ended', async (t) => {
+  const file = join(t.testdir({ file: 'old' }), 'file');
+  async function* chunks(): AsyncGenerator<Buffer> {
+    yield Buffer.from('first ');
+    t.equal(readFileSync(file, 'utf8'), 'old');
+    yield Buffer.from('second');
+  }
+  await writeFileDurably(file, chunks());
+  t.equal(readFileSync(file, 'utf8'), 'first second');
+});
+
+t.test('a stream that fails leaves the old file and nothing else', async (t) => {
+  const directory = t.testdir({ file: 'old' });
+  async function* chunks(): AsyncGenerator<Buffer> {
+    yield Buffer.from('first');
+    throw new Error('connection lost');
+  }
+  await t.rejects(writeFileDurably(join(directory, 'file'), chunks()), { message: 'connection lost' });
+  t.equal(readFileSync(join(directory, 'file'), 'utf8'), 'old');
+  t.strictSame(readdirSync(directory), ['file']);
+});
+
+t.test('concurrent writes of one file leave one of the contents whole', async (t) => {
+  const file = join(t.testdir(), 'file');
+  await Promise.all([writeFileDurably(file, 'aaaa'), writeFileDurably(file, Buffer.from('bb'))]);
+  t.match(readFileSync(file, 'utf8'), /^(aaaa|bb)$/);
+});
