@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { systemClock } from '@flotilla/base';
 import { closedLogFiles, closedLogPath, type LogRequest, parseEntry, readLog } from '@flotilla/cri';
-import { until } from './support/compliance-bench.ts';
+import { until } from '../support/compliance-bench.ts';
 
 const everything: LogRequest = {
   follow: false,
