@@ -30,7 +30,8 @@ export function closedLogPath(logPath: string, wallMs: number): string {
   const newest = closedLogFiles(logPath).at(-1);
   const [, year, month, day, hour, minute, second] =
     /\.(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)([\d.]{6})$/.exec(newest ?? '') ?? [];
-  const newestMs = newest ? Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`) : 0;
+  // Kubernetes' kubelet leaves files with other names, such as `0.log.20261120-230822.gz`.
+  const newestMs = second === undefined ? 0 : Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   const time = new Date(Math.max(wallMs, newestMs + 1)).toISOString();
   return `${logPath}.${time.replaceAll(/[-:Z]/g, '').replace('T', '-')}`;
 }
