@@ -35,8 +35,9 @@ const pollMs = 500;
 
 export async function* readLog(source: LogSource, request: LogRequest): AsyncGenerator<Buffer> {
   let remainingBytes = request.limitBytes ?? Infinity;
+  const render = createRenderer(request);
   for await (const lines of batches(source, request)) {
-    const chunk = Buffer.concat(lines.flatMap((line) => render(parseEntry(line), request)));
+    const chunk = Buffer.concat(lines.flatMap((line) => render(parseEntry(line))));
     if (chunk.length === 0) continue;
     yield chunk.subarray(0, Math.min(chunk.length, remainingBytes));
     remainingBytes -= chunk.length;
@@ -44,12 +45,17 @@ export async function* readLog(source: LogSource, request: LogRequest): AsyncGen
   }
 }
 
-function render(entry: LogEntry | undefined, { sinceMs, timestamps, stream }: LogRequest): Buffer[] {
-  if (!entry || (sinceMs !== undefined && entry.timeMs < sinceMs)) return [];
-  if (stream !== undefined && entry.stream !== stream) return [];
-  const parts = timestamps ? [Buffer.from(`${entry.time} `), entry.text] : [entry.text];
-  if (entry.full) parts.push(Buffer.from('\n'));
-  return parts;
+/** As in Kubernetes, a line that is stored as several entries gets only the timestamp of the first. */
+function createRenderer({ sinceMs, timestamps, stream }: LogRequest): (entry: LogEntry | undefined) => Buffer[] {
+  let isNewLine = true;
+  return (entry) => {
+    if (!entry || entry.timeMs < (sinceMs ?? -Infinity)) return [];
+    if (stream !== undefined && entry.stream !== stream) return [];
+    const parts = timestamps && isNewLine ? [Buffer.from(`${entry.time} `), entry.text] : [entry.text];
+    if (entry.full) parts.push(Buffer.from('\n'));
+    isNewLine = entry.full;
+    return parts;
+  };
 }
 
 /** The log's lines without newlines, a batch for each read. */

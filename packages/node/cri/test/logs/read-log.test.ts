@@ -1,8 +1,19 @@
-import { appendFileSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { getEventListeners } from 'node:events';
+import {
+  appendFileSync,
+  mkdirSync,
+  linkSync,
+  readdirSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { systemClock } from '@flotilla/base';
-import { closedLogFiles, closedLogPath, type LogRequest, parseEntry, readLog } from '@flotilla/cri';
+import { createManualClock, systemClock } from '@flotilla/base';
+import { closedLogFiles, closedLogPath, type LogRequest, readLog } from '@flotilla/cri';
 import { until } from '../support/compliance-bench.ts';
 
 const everything: LogRequest = {
@@ -42,15 +53,6 @@ async function textOf(chunks: AsyncIterable<Buffer>): Promise<string> {
   for await (const chunk of chunks) text += chunk.toString();
   return text;
 }
-
-t.test('an entry has a time, a stream, a tag and a text', (t) => {
-  const text = Buffer.from('one two');
-  const entry = { time, timeMs: Date.parse(time), stream: 'stderr', full: false, text };
-  t.same(parseEntry(Buffer.from(`${time} stderr P one two`)), entry);
-  t.match(parseEntry(Buffer.from(`${time} stdout F `)), { stream: 'stdout', full: true });
-  t.equal(parseEntry(Buffer.from('no entry')), undefined);
-  t.end();
-});
 
 t.test('a log is read over its closed files, whole or its tail', async (t) => {
   const { write, source, logPath } = bench(t, { linesPerFile: 25 });
@@ -107,4 +109,200 @@ t.test('the tail is found from the end, in files larger than a block', async (t)
   t.match(await tail(3000), /^line 2000 /);
   t.match(await tail(10_000), /^line 0 /);
   t.equal(await tail(0), '');
+});
+
+const at = (second: number): string => `2026-11-20T23:08:0${second}.000000000Z`;
+const entries = (...texts: readonly string[]): string => texts.map((text) => `${time} stdout F ${text}\n`).join('');
+
+function readAll(path: string, request: Partial<LogRequest> = {}, running = false): AsyncGenerator<Buffer> {
+  const source = { path, running: () => running, clock: createManualClock(), signal: new AbortController().signal };
+  return readLog(source, { ...everything, ...request });
+}
+
+/** The files below a directory that this process has open. */
+function openFilesIn(directory: string): readonly string[] {
+  if (process.platform !== 'linux') return [];
+  const targets = readdirSync('/proc/self/fd').flatMap((fd) => {
+    try {
+      return readlinkSync(`/proc/self/fd/${fd}`);
+    } catch {
+      // This was the descriptor of the listing itself.
+      return [];
+    }
+  });
+  return targets.filter((target) => target.startsWith(`${directory}/`));
+}
+
+t.test('the options of kubectl logs choose what is shown', async (t) => {
+  const lines = [
+    `${at(1)} stdout F one`,
+    'not an entry',
+    `${at(2)} stderr F two`,
+    `${at(3)} stdout P thr`,
+    `${at(4)} stdout F ee`,
+    `${at(5)} stdout F `,
+    `${at(6)} stdout F still being writt`,
+  ];
+  const path = join(t.testdir({ '0.log': lines.join('\n') }), '0.log');
+  const cases: readonly (readonly [Partial<LogRequest>, string])[] = [
+    [{}, 'one\ntwo\nthree\n\n'],
+    [{ stream: 'stdout' }, 'one\nthree\n\n'],
+    [{ stream: 'stderr' }, 'two\n'],
+    [{ sinceMs: Date.parse(at(2)) }, 'two\nthree\n\n'],
+    [{ sinceMs: Date.parse(at(2)) + 1 }, 'three\n\n'],
+    [{ timestamps: true }, `${at(1)} one\n${at(2)} two\n${at(3)} three\n${at(5)} \n`],
+    [{ limitBytes: 1 }, 'o'],
+    [{ limitBytes: 6 }, 'one\ntw'],
+    [{ limitBytes: 100 }, 'one\ntwo\nthree\n\n'],
+    [{ tailLines: 3 }, 'three\n\n'],
+    [{ tailLines: 4, stream: 'stderr', limitBytes: 2 }, 'tw'],
+  ];
+  for (const [request, expected] of cases)
+    t.equal(await textOf(readAll(path, request)), expected, JSON.stringify(request));
+  t.equal(
+    await textOf(readAll(path, {}, true)),
+    'one\ntwo\nthree\n\n',
+    'only a follower waits for a running container',
+  );
+  t.equal((await readAll(path, { sinceMs: Date.parse(at(9)) }).next()).done, true, 'no chunk is empty');
+});
+
+t.test('limits and tails count across files, and no file stays open', async (t) => {
+  const directory = t.testdir({
+    '0.log.20260101-000000.000': entries('a', 'b'),
+    '0.log.20260102-000000.000': '',
+    '0.log.20260103-000000.000': entries('c', 'd'),
+    '0.log': entries('e'),
+  });
+  const cases: readonly (readonly [Partial<LogRequest>, string])[] = [
+    [{ limitBytes: 3 }, 'a\nb'],
+    [{ limitBytes: 5 }, 'a\nb\nc'],
+    [{ tailLines: 0 }, ''],
+    [{ tailLines: 1 }, 'e\n'],
+    [{ tailLines: 2 }, 'd\ne\n'],
+    [{ tailLines: 3 }, 'c\nd\ne\n'],
+    [{ tailLines: 4 }, 'b\nc\nd\ne\n'],
+    [{ tailLines: 6 }, 'a\nb\nc\nd\ne\n'],
+    [{ follow: true }, 'a\nb\nc\nd\ne\n'],
+  ];
+  for (const [request, expected] of cases) {
+    t.equal(await textOf(readAll(join(directory, '0.log'), request)), expected, JSON.stringify(request));
+    t.strictSame(openFilesIn(directory), []);
+  }
+  const reached = readAll(join(directory, '0.log'), { follow: true, limitBytes: 10 }, true);
+  t.equal(await textOf(reached), 'a\nb\nc\nd\ne\n', 'a follower ends as soon as it has reached its limit');
+});
+
+t.test('a log that is read in the middle of a rotation has each line once', async (t) => {
+  const directory = t.testdir({ '0.log.20260101-000000.000': entries('a'), '0.log': entries('b') });
+  const path = join(directory, '0.log');
+  // The reader sees the current file under both names, and a file that is removed before it can be opened.
+  linkSync(path, `${path}.20260103-000000.000`);
+  symlinkSync('removed', `${path}.20260102-000000.000`);
+  t.equal(await textOf(readAll(path)), 'a\nb\n');
+  t.strictSame(openFilesIn(directory), []);
+  rmSync(path);
+  for (const follow of [false, true])
+    t.equal(await textOf(readAll(path, { follow })), 'a\nb\n', 'the next file does not exist yet');
+});
+
+t.test('a log without files is empty, and one that cannot be opened is an error', async (t) => {
+  const directory = t.testdir({ file: '' });
+  for (const request of [{}, { tailLines: 5 }, { follow: true }])
+    t.equal(await textOf(readAll(join(directory, '0.log'), request)), '');
+  symlinkSync('loop.log', join(directory, 'loop.log'));
+  await t.rejects(textOf(readAll(join(directory, 'loop.log'))), { code: 'ELOOP' });
+});
+
+t.test('a reader that does not follow ignores a rotation that comes after its start', async (t) => {
+  const path = join(t.testdir({ '0.log': entries('a') }), '0.log');
+  const reader = readAll(path, {}, true);
+  t.equal(String((await reader.next()).value), 'a\n');
+  renameSync(path, `${path}.20260101-000000.000`);
+  writeFileSync(path, entries('b'));
+  t.equal(await textOf(reader), '');
+});
+
+/** Follows a log on a clock that stands still, so that only the file system or the test wakes the reader. */
+function follow(t: Test, path: string) {
+  // Neither the watch nor the clock keeps the process alive.
+  const alive = setInterval(() => undefined, 1 << 30);
+  t.teardown(() => clearInterval(alive));
+  const [clock, stop] = [createManualClock(), new AbortController()];
+  const state = { isRunning: true, looks: 0 };
+  const running = (): boolean => {
+    state.looks++;
+    return state.isRunning;
+  };
+  const reader = readLog({ path, running, clock, signal: stop.signal }, { ...everything, follow: true });
+  return {
+    clock,
+    stop,
+    state,
+    next: async (): Promise<string> => String((await reader.next()).value ?? 'the end'),
+    waits: () => until(async () => clock.pending === 1),
+  };
+}
+
+t.test('a follower is woken by changes of its own file, and by nothing else', async (t) => {
+  const directory = t.testdir();
+  const path = join(directory, '0.log');
+  const { next, waits, state, stop, clock } = follow(t, path);
+  const first = next();
+  await waits();
+  writeFileSync(join(directory, '1.log'), entries('of another container'));
+  await clock.advance(499);
+  t.equal(state.looks, 1);
+  writeFileSync(path, entries('a'));
+  t.equal(await first, 'a\n');
+
+  const second = next();
+  await waits();
+  appendFileSync(path, entries('b'));
+  t.equal(await second, 'b\n');
+
+  const last = next();
+  await waits();
+  stop.abort();
+  t.equal(await last, 'the end');
+  t.equal(clock.pending, 0);
+  t.strictSame(openFilesIn(directory), []);
+});
+
+t.test('a follower that has fallen behind reads every file that is left, in order', async (t) => {
+  const directory = t.testdir({ '0.log.20260101-000000.000': entries('a'), '0.log': entries('b') });
+  const path = join(directory, '0.log');
+  const { next, state, stop } = follow(t, path);
+  const rotate = (day: number, text: string): void => {
+    renameSync(path, `${path}.2026010${day}-000000.000`);
+    writeFileSync(path, entries(text));
+  };
+  t.strictSame([await next(), await next()], ['a\n', 'b\n']);
+  appendFileSync(path, entries('c'));
+  rotate(2, 'd');
+  rotate(3, 'e');
+  t.strictSame([await next(), await next(), await next()], ['c\n', 'd\n', 'e\n']);
+  rotate(4, 'f');
+  rotate(5, 'g');
+  for (const old of closedLogFiles(path).slice(0, -1)) rmSync(old);
+  state.isRunning = false;
+  t.strictSame([await next(), await next(), await next()], ['f\n', 'g\n', 'the end']);
+  t.strictSame(openFilesIn(directory), []);
+  t.strictSame(getEventListeners(stop.signal, 'abort'), []);
+});
+
+t.test('without a watch, a follower looks twice a second', async (t) => {
+  const directory = join(t.testdir(), 'not yet');
+  const { next, waits, clock, state } = follow(t, join(directory, '0.log'));
+  const first = next();
+  await waits();
+  mkdirSync(directory);
+  writeFileSync(join(directory, '0.log'), entries('a'));
+  await clock.advance(500);
+  t.equal(await first, 'a\n');
+  const last = next();
+  await waits();
+  state.isRunning = false;
+  await clock.advance(500);
+  t.equal(await last, 'the end');
 });
