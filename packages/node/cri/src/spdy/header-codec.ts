@@ -30,11 +30,12 @@ function pass(stream: Deflate | Inflate, block: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let size = 0;
-    const settle = (error?: Error | null): void => {
+    const finish = (): void => {
+      // A stream that has failed calls back before it emits its error, which must still find a listener.
+      if (stream.errored) return;
       stream.off('data', collect);
-      stream.off('error', settle);
-      if (error) reject(error);
-      else resolve(Buffer.concat(chunks));
+      stream.off('error', reject);
+      resolve(Buffer.concat(chunks));
     };
     const collect = (chunk: Buffer): void => {
       chunks.push(chunk);
@@ -42,8 +43,8 @@ function pass(stream: Deflate | Inflate, block: Buffer): Promise<Buffer> {
       if (size > controlMaxBytes) stream.destroy(new RangeError('the headers of a stream are too long'));
     };
     stream.on('data', collect);
-    stream.once('error', settle);
+    stream.once('error', reject);
     stream.write(block);
-    stream.flush(constants.Z_SYNC_FLUSH, () => settle());
+    stream.flush(constants.Z_SYNC_FLUSH, finish);
   });
 }
