@@ -1,4 +1,5 @@
 /** The SPDY/3 header compression dictionary. */
+import { uint32 } from './frames.ts';
 
 const words = [
   ...'options head post put delete trace accept accept-charset accept-encoding accept-language accept-ranges age'.split(
@@ -29,9 +30,3 @@ export const headerDictionary: Buffer = Buffer.concat([
   ...words.flatMap((word) => [uint32(word.length), Buffer.from(word)]),
   Buffer.from(text),
 ]);
-
-function uint32(value: number): Buffer {
-  const bytes = Buffer.alloc(4);
-  bytes.writeUInt32BE(value);
-  return bytes;
-}
