@@ -19,7 +19,8 @@ export interface Row {
     | 'kube-apiserver'
     | 'direct'
     | 'grpc-js'
-    | '10 services';
+    | '10 services'
+    | 'without the flag';
   readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '%' | '% of a core' | '/s';
   /** The goal of the row. Default: nothing. */
   readonly goal?: Goal;

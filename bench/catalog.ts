@@ -24,4 +24,5 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   embedded: () => import('./embedded.ts'),
   'grpc-engines': () => import('./api/grpc-engines.ts'),
   envtest: () => import('./envtest.ts'),
+  'v8-flags': () => import('./v8-flags/index.ts'),
 };

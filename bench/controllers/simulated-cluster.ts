@@ -14,7 +14,7 @@ export interface SimulatedCluster {
 
 export async function startSimulatedCluster(
   scope: Teardown,
-  { nodeCount, managers = 1 }: { readonly nodeCount: number; readonly managers?: number },
+  { nodeCount, managers = 1, env = {} }: { readonly nodeCount: number; readonly managers?: number; readonly env?: NodeJS.ProcessEnv },
 ): Promise<SimulatedCluster> {
   // The times are the defaults of Kubernetes, which the heartbeats of simulated nodes are made for.
   const times = { monitorGraceSeconds: 50, electionTtlSeconds: 15 };
@@ -24,6 +24,7 @@ export async function startSimulatedCluster(
     processes: 'separate',
     kubelets: 0,
     controllers: managers,
+    env,
   });
   const api = createApiClient({
     ...(await loadKubeconfig(cluster.kubeconfig)),

@@ -1,0 +1,55 @@
+/**
+ * Shows what each of our V8 flags gains on the Node that runs this benchmark. A workload runs with all flags, and once without each
+ * flag. These sides run at the same time, because a shared machine's speed changes by more between two turns than most flags gain.
+ * A ratio below 1 is the flag's gain. `FLAGS` and `WORKLOADS` are patterns that choose some of them.
+ */
+import { fileURLToPath } from 'node:url';
+import { withScope } from '#e2e/support/scope.js';
+import type { Benchmark } from '../benchmark.ts';
+import { Samples } from '../samples.ts';
+import { type Figure, type Workload, controlPlaneRollout, kubeletBurst, puts } from './workloads.ts';
+
+/** Each workload, with a pattern for each flag, or group of related flags, that its processes set. */
+const experiments: Readonly<Record<string, { readonly workload: Workload; readonly flags: readonly string[] }>> = {
+  'first puts': {
+    workload: puts({ count: 2000, valueBytes: 256 }),
+    flags: ['invocation-count|interrupt-budget', 'minimum-invocations', 'parallel-scavenge'],
+  },
+  'large puts': { workload: puts({ count: 500, valueBytes: 100_000 }), flags: ['heap-growing'] },
+  rollout: {
+    workload: controlPlaneRollout,
+    flags: ['invocation-count', 'max-inlined', 'maglev-destroy', 'heap-growing', 'semi-space-growth'],
+  },
+  kubelet: {
+    workload: kubeletBurst,
+    flags: ['optimize-for-size', 'semi-space-growth', 'soft-trigger', 'invocation-count|interrupt-budget', 'turbo-inlining'],
+  },
+};
+
+const preload = fileURLToPath(new URL('../../v8-flags/drop-flags.cjs', import.meta.url));
+const isChosen = (variable: string, text: string): boolean => new RegExp(process.env[variable] ?? '').test(text);
+
+function runWithout(droppedFlags: string, workload: Workload): Promise<readonly Figure[]> {
+  const env = { NODE_OPTIONS: `--require ${JSON.stringify(preload)}`, DROPPED_V8_FLAGS: droppedFlags };
+  return withScope((scope) => workload(scope, env));
+}
+
+export const benchmark: Benchmark = {
+  runs: 3,
+  async run({ runs, say }) {
+    const samples = new Samples();
+    for (const [title, { workload, flags }] of Object.entries(experiments)) {
+      const chosen = flags.filter((flag) => isChosen('WORKLOADS', title) && isChosen('FLAGS', flag));
+      for (let run = 0; run < runs && chosen.length > 0; run++) {
+        const [withAll = [], ...without] = await Promise.all(['', ...chosen].map((flag) => runWithout(flag, workload)));
+        for (const [index, flag] of chosen.entries()) {
+          const sides = { flotilla: withAll, 'without the flag': without[index] ?? [] };
+          for (const side of ['flotilla', 'without the flag'] as const)
+            for (const { name, unit, value } of sides[side]) samples.add({ name: `${title}, ${flag}: ${name}`, side, unit }, value);
+        }
+        say(`${title}: run ${run + 1}`);
+      }
+    }
+    return samples.rows();
+  },
+};
