@@ -1,10 +1,11 @@
 /** The npm package as a program finds it: packed, then installed by npm into a project of its own, without any registry. */
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { oncePerRun } from '../runner/run-directory.ts';
 
 const run = promisify(execFile);
 export const repository = fileURLToPath(new URL('../../', import.meta.url));
@@ -21,17 +22,24 @@ export interface InstalledPackage {
 }
 
 interface Packed {
+  readonly filename: string;
   readonly size: number;
   readonly unpackedSize: number;
+}
+
+async function pack(directory: string): Promise<void> {
+  // The script that npm would run before is `make build`, which others do meanwhile.
+  const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', directory];
+  await writeFile(join(directory, 'packed.json'), (await run('npm', args, { cwd: repository })).stdout);
 }
 
 /** @param also packages that the program itself depends on. */
 export async function installPackage(also: readonly string[]): Promise<InstalledPackage> {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-installed-'));
-  // The script that npm would run before is `make build`, which others do meanwhile.
-  const pack = ['pack', '--json', '--ignore-scripts', '--pack-destination', directory];
-  const [packed] = JSON.parse((await run('npm', pack, { cwd: repository })).stdout) as readonly Packed[];
-  const tarball = (await readdir(directory)).find((name) => name.endsWith('.tgz')) ?? '';
+  const packDirectory = await oncePerRun('package', pack);
+  const [packed] = JSON.parse(await readFile(join(packDirectory, 'packed.json'), 'utf8')) as readonly Packed[];
+  const tarball = packed?.filename ?? '';
+  await copyFile(join(packDirectory, tarball), join(directory, tarball));
   await writeFile(join(directory, 'package.json'), '{ "private": true }');
   await run('npm', ['install', '--offline', '--no-audit', '--no-fund', `./${tarball}`], { cwd: directory });
   const modules = join(directory, 'node_modules');

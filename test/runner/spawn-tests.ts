@@ -4,19 +4,20 @@
  * A single file runs as it was compiled, and a failure names the source line. Several files run joined and without source maps, which
  * saves each of them about a second.
  */
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import type { Test } from 'tap';
 import { joinTests } from './joined-tests.ts';
+import { runDirectory, runVariable } from './run-directory.ts';
 import { root } from './suites.ts';
 
 export type Command = readonly [program: string, ...args: string[]];
 
 /**
  * tap loads its hooks into a process through the first variable. With the second, Node 20 reads all CA certificates at each start, which
- * takes three times as long as the rest of the start; no test talks to another machine.
+ * takes three times as long as the rest of the start; no test talks to another machine. The third is set below where it helps.
  */
-const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS'].flatMap((name) => ['-u', name]);
+const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS', 'NODE_COMPILE_CACHE'].flatMap((name) => ['-u', name]);
 
 /** The tests of these packages mostly compute, and Node 24 does that faster. All others run on the installed Node, with these packages inside. */
 function nodeFor(source: string): string {
@@ -64,28 +65,36 @@ function isolation(source: string): readonly string[] {
   return [];
 }
 
-/** Returns a function that gives Node's last arguments for a test. */
-async function preparePrograms(sources: readonly string[]): Promise<(source: string) => readonly string[]> {
-  if (sources.length === 1) return (source) => ['--enable-source-maps', join(root, compiled(source))];
-  // `make coverage` counts the lines of each module.
-  if (process.env['NODE_V8_COVERAGE']) return (source) => [join(root, compiled(source))];
-  const directory = mkdtempSync(join(root, 'dist-test', 'joined-'));
-  process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
-  const joined = await joinTests(sources.map(compiled), { root, directory });
-  return (source) => [join(joined.has(compiled(source)) ? directory : root, compiled(source))];
+/** How Node finds a test's code: the variables that it needs, and its last arguments. */
+interface Program {
+  readonly variables: readonly string[];
+  readonly args: readonly string[];
+}
+
+async function preparePrograms(sources: readonly string[]): Promise<(source: string) => Program> {
+  if (sources.length === 1)
+    return (source) => ({ variables: [], args: ['--enable-source-maps', join(root, compiled(source))] });
+  const directory = runDirectory();
+  // `make coverage` counts the lines of each module, so then no test is joined.
+  const joined = process.env['NODE_V8_COVERAGE']
+    ? new Set()
+    : await joinTests(sources.map(compiled), { root, directory });
+  const shared = `${runVariable}=${directory}`;
+  // From Node 22 on, the joined modules are compiled only once for the whole run.
+  const compileCache = `NODE_COMPILE_CACHE=${join(directory, 'compiled')}`;
+  return (source) =>
+    joined.has(compiled(source))
+      ? { variables: [shared, compileCache], args: [join(directory, compiled(source))] }
+      : { variables: [shared], args: [join(root, compiled(source))] };
 }
 
 /** Returns a function that gives the command for each of `sources`. */
 export async function prepareCommands(sources: readonly string[]): Promise<(source: string) => Command> {
-  const programOf = await preparePrograms(sources);
-  return (source) => [
-    'env',
-    ...unset,
-    ...isolation(source),
-    nodeFor(source),
-    ...preloads(source),
-    ...programOf(source),
-  ];
+  const findProgram = await preparePrograms(sources);
+  return (source) => {
+    const { variables, args } = findProgram(source);
+    return ['env', ...unset, ...variables, ...isolation(source), nodeFor(source), ...preloads(source), ...args];
+  };
 }
 
 /** Runs test files as subtests of `t`, with `env` added to their environment. Resolves when all are queued. */
