@@ -1,5 +1,6 @@
 /** The pods that nodes and workloads hold. */
 import type { KubeObject, Pod } from '@flotilla/api';
+import type { StackService } from './addon-kinds.ts';
 
 /** The uid of the object's controller. */
 export function controllerOf({ metadata }: KubeObject): string | undefined {
@@ -33,4 +34,13 @@ export function podsByWorkload(
 export function topLevel(workloads: readonly KubeObject[]): readonly KubeObject[] {
   const uids = new Set(workloads.map(({ metadata }) => metadata.uid));
   return workloads.filter((workload) => !uids.has(controllerOf(workload)));
+}
+
+export function podsOfStackService(
+  { metadata: { namespace, name } }: StackService,
+  pods: readonly Pod[],
+): readonly Pod[] {
+  return pods.filter(
+    ({ metadata }) => metadata.namespace === namespace && metadata.labels?.['compose.flotilla.dev/service'] === name,
+  );
 }

@@ -2,9 +2,9 @@
  * Hides the values of Secrets, also of those inside other objects, such as the templates for child clusters. All annotations of such
  * an object are hidden too: kubectl and other tools keep a copy of what they applied there.
  */
-import type { KubeObject } from '@flotilla/api';
+import type { ConfigMap, KubeObject, Secret } from '@flotilla/api';
 
-export const mask = '••••••••';
+const mask = '••••••••';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -39,3 +39,16 @@ function masked(value: unknown): unknown {
 export const holdsSecret = (object: KubeObject): boolean => object.kind === 'Secret' || embedsSecret(object);
 
 export const withSecretsHidden = (object: KubeObject): KubeObject => masked(object) as KubeObject;
+
+function decoded(base64: string): string {
+  if (base64 === mask) return mask;
+  const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
+  const text = new TextDecoder().decode(bytes);
+  return text.includes('\uFFFD') ? `(${bytes.length} bytes of binary data)` : text;
+}
+
+/** The keys and values of a ConfigMap or a Secret, as text. A masked value stays masked. */
+export function dataEntries(object: ConfigMap | Secret): readonly (readonly [string, string])[] {
+  const { data = {}, binaryData = {} } = object.kind === 'Secret' ? { binaryData: object.data } : (object as ConfigMap);
+  return [...Object.entries(data), ...Object.entries(binaryData).map(([key, value]) => [key, decoded(value)] as const)];
+}

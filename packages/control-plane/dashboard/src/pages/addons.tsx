@@ -1,5 +1,4 @@
 /** The pages of the add-ons `compose`, `capacity` and `multicluster`. */
-import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import type { ManagedCluster, StackService, VerticalPodAutoscaler } from '../objects/addon-kinds.ts';
 import {
@@ -11,7 +10,7 @@ import {
   resourceTitles,
 } from '../objects/amounts.ts';
 import { conditionsOf } from '../objects/health.ts';
-import { podsByWorkload } from '../objects/holdings.ts';
+import { podsByWorkload, podsOfStackService } from '../objects/holdings.ts';
 import { keyOf, kindOf } from '../objects/kinds.ts';
 import { containersOf, podSpecOf } from '../objects/pod-spec.ts';
 import { chips } from '../parts/card.tsx';
@@ -20,15 +19,6 @@ import { Age, Link, Squares } from '../parts/marks.tsx';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import { useWorkloads } from '../server/use-workloads.ts';
 import { KindPage } from './kinds.tsx';
-
-export function podsOfStackService(
-  { metadata: { namespace, name } }: StackService,
-  pods: readonly Pod[],
-): readonly Pod[] {
-  return pods.filter(
-    ({ metadata }) => metadata.namespace === namespace && metadata.labels?.['compose.flotilla.dev/service'] === name,
-  );
-}
 
 /** A stack, or Compose project, is the namespace of its name. */
 export function StacksPage(scope: Scope): VNode {

@@ -2,6 +2,7 @@
 import type { Cell, KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { cellText } from '../objects/listing.ts';
 import { linkTo } from '../objects/route.ts';
 import { type Column, List, ageColumn } from '../parts/list.tsx';
 import { Link, Notice, Switch } from '../parts/marks.tsx';
@@ -43,11 +44,6 @@ export function KindsPage(): VNode {
 
 interface Row extends KubeObject {
   readonly cells: readonly Cell[];
-}
-
-export function cellText(cell: Cell | undefined): string {
-  if (cell === null || cell === undefined || cell === '<none>' || cell === '<unset>') return '';
-  return typeof cell === 'object' ? JSON.stringify(cell) : String(cell);
 }
 
 export function KindPage({ kind, namespace }: Scope & { readonly kind: string }): VNode {

@@ -5,11 +5,12 @@ import { endpointsOf } from '../objects/endpoints.ts';
 import { healthOf } from '../objects/health.ts';
 import { controllerOf, topLevel } from '../objects/holdings.ts';
 import { linkTo } from '../objects/route.ts';
-import { Elections, lacksLeader, useElections } from '../parts/elections.tsx';
+import { Elections } from '../parts/elections.tsx';
 import { List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';
 import { Members } from '../parts/members.tsx';
 import { Nodes } from '../parts/nodes.tsx';
 import { Usage } from '../parts/usage.tsx';
+import { lacksLeader, useElections } from '../server/use-leaders.ts';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import { useWorkloads } from '../server/use-workloads.ts';
 

@@ -9,11 +9,7 @@ import { EditorView, keymap, lineNumbers } from '@codemirror/view';
 import { classHighlighter } from '@lezer/highlight';
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { stringify } from 'yaml';
-
-/** Kubernetes reads YAML 1.1, in which a text such as `yes` needs quotes. Keys are sorted, as kubectl does, so a diff shows no moves. */
-export const yamlOf = (value: unknown): string =>
-  stringify(value, { compat: 'yaml-1.1', lineWidth: 0, sortMapEntries: true });
+import { formatYaml } from '../server/drafts.ts';
 
 /** Beyond these limits a diff gets coarser, so that it can't freeze the page. */
 const diffConfig = { scanLimit: 20_000, timeout: 200 };
@@ -70,7 +66,7 @@ export function Editor({ text, isReadOnly, onEdit }: EditorProps): VNode {
 
 export function Diff({ before, after }: Readonly<Record<'before' | 'after', unknown>>): VNode {
   const place = useRef<HTMLDivElement>(null);
-  const [original, doc] = [yamlOf(before), yamlOf(after)];
+  const [original, doc] = [formatYaml(before), formatYaml(after)];
   useLayoutEffect(() => {
     if (!place.current) return undefined;
     const merge = unifiedMergeView({ original, diffConfig, mergeControls: false, collapseUnchanged: { margin: 4 } });

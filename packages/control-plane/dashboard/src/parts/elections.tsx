@@ -1,29 +1,15 @@
 /** Every election: who leads it, and who has led it lately. */
-import type { ElectionReport, ElectionStatus } from '@flotilla/api';
+import type { ElectionStatus } from '@flotilla/api';
 import type { VNode } from 'preact';
-import type { Health } from '../objects/health.ts';
-import { getJson } from '../server/request.ts';
-import { type Reader, type Reading, useRepeated } from '../server/use-repeated.ts';
+import { leaderHealth, useElections } from '../server/use-leaders.ts';
 import { type Column, Table } from './list.tsx';
 import { Age, Problems, State } from './marks.tsx';
-
-const electionsReader: Reader<ElectionReport> = {
-  pauseMs: 1_000,
-  read: async (path, { show, signal }) => show(await getJson<ElectionReport>(path, signal)),
-};
 
 const methods: Readonly<Record<ElectionStatus['method'], string>> = {
   raft: "among the store's members",
   fenced: 'fenced, over gRPC',
   lease: 'by a Lease, without a fence',
 };
-
-function leaderHealth({ holder, state }: ElectionStatus): Health {
-  if (state === 'leading') return { tone: 'good', word: holder };
-  if (state === 'vacant') return { tone: 'waiting', word: 'nobody' };
-  const what = state === 'disconnected' ? 'has disconnected' : 'has stopped renewing its lease';
-  return { tone: 'bad', word: 'nobody', why: `${holder} ${what}` };
-}
 
 function columns({ isCurrent }: { readonly isCurrent: boolean }): readonly Column<ElectionStatus>[] {
   return [
@@ -51,15 +37,6 @@ function columns({ isCurrent }: { readonly isCurrent: boolean }): readonly Colum
         )),
     },
   ];
-}
-
-export function useElections(): Reading<ElectionReport> {
-  return useRepeated('/flotilla/elections', electionsReader);
-}
-
-/** True if a holder has failed, or if one of the cluster's own components has no leader. */
-export function lacksLeader({ name, method, state }: ElectionStatus): boolean {
-  return state === 'vacant' ? method === 'raft' || name.startsWith('kube-') : state !== 'leading';
 }
 
 export function Elections(): VNode {

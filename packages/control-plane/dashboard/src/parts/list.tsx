@@ -4,15 +4,13 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { healthOf } from '../objects/health.ts';
 import { keyOf, referenceTo } from '../objects/kinds.ts';
+import { type Order, type SortableColumn, filterRows, searchableText, sortRows } from '../objects/listing.ts';
 import type { Reading } from '../server/use-repeated.ts';
 import { Age, Link, Name, Problems, State } from './marks.tsx';
 
-export interface Column<T> {
-  readonly title: string;
+export interface Column<T> extends SortableColumn<T> {
   /** Whether narrow screens leave the column out. */
   readonly isDetail?: boolean;
-  /** Lets the user sort a list by this column. */
-  readonly sortKey?: ((object: T) => string | number) | undefined;
   cell(object: T): ComponentChildren;
 }
 
@@ -51,34 +49,11 @@ interface Props<T> {
   readonly children?: ComponentChildren;
 }
 
-interface Order {
-  /** The title of a column. */
-  readonly title: string;
-  readonly direction: 'ascending' | 'descending';
-}
-
-const collator = new Intl.Collator('en', { numeric: true });
-
-function sorted<T>(rows: readonly T[], columns: readonly Column<T>[], order: Order | undefined): readonly T[] {
-  const sortKey = columns.find(({ title }) => title === order?.title)?.sortKey;
-  if (!sortKey) return rows;
-  const keyed = rows.map((row) => ({ row, key: sortKey(row) }));
-  keyed.sort((one, other) =>
-    typeof one.key === 'number' ? one.key - Number(other.key) : collator.compare(one.key, String(other.key)),
-  );
-  return (order?.direction === 'descending' ? keyed.reverse() : keyed).map(({ row }) => row);
-}
-
-function usualText(object: KubeObject): string {
-  return [object.kind, object.metadata.namespace, object.metadata.name, healthOf(object).word].join(' ');
-}
-
 export function List<T extends KubeObject>(props: Props<T>): VNode {
-  const { title, objects, columns, readings, empty, textOf = usualText, rowsPerPage = 50 } = props;
+  const { title, objects, columns, readings, empty, textOf = searchableText, rowsPerPage = 50 } = props;
   const [view, setView] = useState({ filter: '', page: 0 });
   const [order, setOrder] = useState<Order>();
-  const words = view.filter.toLowerCase().split(' ').filter(Boolean);
-  const found = objects.filter((object) => words.every((word) => textOf(object).toLowerCase().includes(word)));
+  const found = filterRows(objects, view.filter, textOf);
   const pages = Math.ceil(found.length / rowsPerPage);
   const page = Math.min(view.page, pages - 1);
   const isWhole = readings.every(({ value }) => value !== undefined);
@@ -101,7 +76,7 @@ export function List<T extends KubeObject>(props: Props<T>): VNode {
       {found.length > 0 && (
         <Table
           columns={columns}
-          rows={sorted(found, columns, order).slice(page * rowsPerPage, (page + 1) * rowsPerPage)}
+          rows={sortRows(found, columns, order).slice(page * rowsPerPage, (page + 1) * rowsPerPage)}
           keyOf={(object) => object.metadata.uid ?? keyOf(object)}
           order={order}
           onOrder={setOrder}

@@ -5,6 +5,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { type ResourceName, amountText } from '../objects/amounts.ts';
 import { type Health, healthOf } from '../objects/health.ts';
 import { type Reference, referenceTo } from '../objects/kinds.ts';
+import { formatAge } from '../objects/listing.ts';
 import { linkTo } from '../objects/route.ts';
 import type { Reading } from '../server/use-repeated.ts';
 
@@ -34,23 +35,15 @@ export function State({ tone, word, why }: Health): VNode {
   );
 }
 
-const units = [
-  { suffix: 'd', ms: 86_400_000 },
-  { suffix: 'h', ms: 3_600_000 },
-  { suffix: 'm', ms: 60_000 },
-  { suffix: 's', ms: 1_000 },
-] as const;
-
 /** The time since a moment. It updates itself. */
 export function Age({ since }: { readonly since: string | undefined }): VNode {
   const [, setNowMs] = useState(0);
-  const ageMs = Math.max(0, Date.now() - Date.parse(since ?? ''));
-  const { suffix, ms } = units.find((unit) => ageMs >= 2 * unit.ms) ?? units[3];
+  const { text, unitMs } = formatAge(Date.now() - Date.parse(since ?? ''));
   useEffect(() => {
-    const timer = setInterval(() => setNowMs(Date.now()), ms);
+    const timer = setInterval(() => setNowMs(Date.now()), unitMs);
     return () => clearInterval(timer);
-  }, [ms]);
-  return <time title={since}>{since && `${Math.floor(ageMs / ms)}${suffix}`}</time>;
+  }, [unitMs]);
+  return <time title={since}>{since && text}</time>;
 }
 
 const maxSquares = 40;

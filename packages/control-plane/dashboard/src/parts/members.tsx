@@ -1,35 +1,11 @@
 /** The members of the store: which one leads, how far each is behind, and how much is written. */
-import type { StoreMember, StoreMembers } from '@flotilla/api';
+import type { StoreMember } from '@flotilla/api';
 import type { VNode } from 'preact';
 import type { Health } from '../objects/health.ts';
-import { getJson } from '../server/request.ts';
-import { type Reader, useRepeated } from '../server/use-repeated.ts';
+import { useStore } from '../server/use-leaders.ts';
 import { Chart } from './chart.tsx';
 import { type Column, Table } from './list.tsx';
 import { Problems, State } from './marks.tsx';
-
-interface Store extends StoreMembers {
-  /** Writes per second, oldest first. */
-  readonly rates: readonly { readonly atMs: number; readonly value: number | undefined }[];
-}
-
-const historyMs = 120_000;
-
-const storeReader: Reader<Store> = {
-  pauseMs: 1_000,
-  async read(path, { show, signal, previous }) {
-    const store = await getJson<StoreMembers>(path, signal);
-    const atMs = Date.now();
-    const rates = previous?.rates.filter((rate) => rate.atMs > atMs - historyMs) ?? [];
-    const last = rates.at(-1);
-    // The revision is 0 while no member answers.
-    const value =
-      last && previous?.revision
-        ? (1_000 * Math.max(0, store.revision - previous.revision)) / (atMs - last.atMs)
-        : undefined;
-    show({ ...store, rates: [...rates, { atMs, value }] });
-  },
-};
 
 const tones: Readonly<Record<StoreMember['role'], Health['tone']>> = {
   leader: 'good',
@@ -55,7 +31,7 @@ const columns: readonly Column<StoreMember>[] = [
 ];
 
 export function Members(): VNode {
-  const reading = useRepeated('/flotilla/members', storeReader);
+  const reading = useStore();
   return (
     <section aria-label="Store">
       <h2>Store</h2>

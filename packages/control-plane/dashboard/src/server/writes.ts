@@ -1,5 +1,6 @@
 /** The changes that the page can make. Each sends what the kubectl command of its name does, and throws what `request` throws. */
 import type { KubeList, KubeObject, Node, Pod } from '@flotilla/api';
+import { isEvictedByDrain } from '../objects/consequences.ts';
 import { keyOf } from '../objects/kinds.ts';
 import { type Revision, type RollingWorkload, changeCause } from '../objects/rollout.ts';
 import { pathOf, pathTo } from './discovery.ts';
@@ -54,14 +55,6 @@ export async function replace(
     result: (await response.json()) as KubeObject,
     warnings: response.headers.get('warning')?.replaceAll('299 - ', ''),
   };
-}
-
-/** A drain leaves static pods and those of DaemonSets. */
-export function isEvictedByDrain({ metadata: { annotations, ownerReferences } }: Pod): boolean {
-  return (
-    annotations?.['kubernetes.io/config.mirror'] === undefined &&
-    !ownerReferences?.some(({ kind, controller }) => controller && kind === 'DaemonSet')
-  );
 }
 
 export interface Progress {

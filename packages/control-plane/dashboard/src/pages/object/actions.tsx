@@ -1,8 +1,8 @@
 /** The buttons of an object's page. Each says what will follow before it acts. */
-import type { KubeObject, Node, Pod, Scale } from '@flotilla/api';
+import type { KubeObject, Node, Scale } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { controllerOf, occupiesNode } from '../../objects/holdings.ts';
-import { isKind, keyOf, kindOf } from '../../objects/kinds.ts';
+import { deletionWarning, drainWarnings, findReplicaManager } from '../../objects/consequences.ts';
+import { isKind, kindOf } from '../../objects/kinds.ts';
 import { type RollingWorkload, isPaused, rollingKinds } from '../../objects/rollout.ts';
 import { Action } from '../../parts/action.tsx';
 import { Notice, Problems } from '../../parts/marks.tsx';
@@ -10,7 +10,7 @@ import { pathTo, resourceOf } from '../../server/discovery.ts';
 import { getJson } from '../../server/request.ts';
 import { useObjects } from '../../server/use-objects.ts';
 import { type Reader, useRepeated } from '../../server/use-repeated.ts';
-import { drain, isEvictedByDrain, patchSpec, remove, restart, scale } from '../../server/writes.ts';
+import { drain, patchSpec, remove, restart, scale } from '../../server/writes.ts';
 
 const subjectOf = ({ kind, metadata: { name, namespace } }: KubeObject): string =>
   `${kind} ${name}${namespace ? ` in ${namespace}` : ''}`;
@@ -41,14 +41,9 @@ const scaleReader: Reader<Scale> = {
 };
 
 function Replicas({ object }: { readonly object: KubeObject }): VNode {
-  const { namespace, name, ownerReferences } = object.metadata;
+  const { namespace } = object.metadata;
   const reading = useRepeated(`${pathTo(object)}/scale`, scaleReader);
-  const autoscaler = useObjects('HorizontalPodAutoscaler', { namespace }).value?.find(
-    ({ spec }) => spec.scaleTargetRef?.kind === object.kind && spec.scaleTargetRef.name === name,
-  );
-  const manager = autoscaler
-    ? { kind: autoscaler.kind, name: autoscaler.metadata.name }
-    : ownerReferences?.find(({ controller }) => controller);
+  const manager = findReplicaManager(object, useObjects('HorizontalPodAutoscaler', { namespace }).value ?? []);
   return (
     <>
       <label class="field">
@@ -121,45 +116,27 @@ function NodeActions({ node }: { readonly node: Node }): VNode {
   );
 }
 
-/** The pods for which `kubectl drain` demands `--force` or `--delete-emptydir-data`. */
 function DrainLosses({ node }: { readonly node: Node }): VNode {
   const reading = useObjects('Pod', { fields: { 'spec.nodeName': node.metadata.name } });
-  const warning = (text: string, applies: (pod: Pod) => unknown): VNode | undefined => {
-    const names = reading.value?.filter((pod) => occupiesNode(pod) && isEvictedByDrain(pod) && applies(pod)).map(keyOf);
-    return names?.length ? (
-      <Notice tone="bad">
-        {text}: {names.join(', ')}
-      </Notice>
-    ) : undefined;
-  };
   return (
     <>
       <Problems readings={[reading]} />
-      {warning('No controller will replace', (pod) => !controllerOf(pod))}
-      {warning('Data in emptyDir volumes is lost', ({ spec }) => spec.volumes?.some(({ emptyDir }) => emptyDir))}
+      {drainWarnings(reading.value ?? []).map((warning) => (
+        <Notice key={warning} tone="bad">
+          {warning}
+        </Notice>
+      ))}
     </>
   );
 }
 
-/** To delete an object of these kinds, the user types its name. */
-const graveLosses = new Map([
-  ['Namespace', 'Everything in it is deleted too.'],
-  ['CustomResourceDefinition', 'All objects of this kind are deleted too.'],
-  ['PersistentVolumeClaim', 'Its data is deleted too, unless the reclaim policy of its volume is Retain.'],
-  ['PersistentVolume', 'Its data is deleted too, unless its reclaim policy is Retain.'],
-  ['Node', 'Its pods are deleted too, regardless of disruption budgets.'],
-]);
-
 function Delete({ object }: { readonly object: KubeObject }): VNode {
   const { name } = object.metadata;
-  const loss = graveLosses.get(kindOf(object));
-  const usual = controllerOf(object)
-    ? 'Its controller may create a replacement.'
-    : 'The objects that it owns are deleted too.';
+  const { text, isGrave } = deletionWarning(object);
   return (
     <Action verb="Delete" subject={subjectOf(object)} isDestructive run={() => remove(object)}>
-      <p>{loss ?? usual} This cannot be undone.</p>
-      {loss && (
+      <p>{text} This cannot be undone.</p>
+      {isGrave && (
         <label class="field">
           Type its name to confirm
           <input required autocomplete="off" pattern={name.replaceAll('.', '\\.')} title={name} />

@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { healthOf } from '../../objects/health.ts';
 import { topLevel } from '../../objects/holdings.ts';
 import { dependenciesOf } from '../../objects/pod-spec.ts';
-import { mask } from '../../objects/secrets.ts';
+import { dataEntries } from '../../objects/secrets.ts';
 import { Card, Facts } from '../../parts/card.tsx';
 import { List, nameColumn } from '../../parts/list.tsx';
 import { Link, State } from '../../parts/marks.tsx';
@@ -27,19 +27,8 @@ export function ClaimSummary({ claim }: { readonly claim: PersistentVolumeClaim 
   );
 }
 
-function decoded(base64: string): string {
-  if (base64 === mask) return mask;
-  const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
-  const text = new TextDecoder().decode(bytes);
-  return text.includes('\uFFFD') ? `(${bytes.length} bytes of binary data)` : text;
-}
-
 export function DataSummary({ object }: { readonly object: ConfigMap | Secret }): VNode {
-  const { data = {}, binaryData = {} } = object.kind === 'Secret' ? { binaryData: object.data } : (object as ConfigMap);
-  const entries = [
-    ...Object.entries(data),
-    ...Object.entries(binaryData).map(([key, value]) => [key, decoded(value)] as const),
-  ];
+  const entries = dataEntries(object);
   return (
     <>
       <Card title="Data">

@@ -1,9 +1,9 @@
 /** The summaries of Services and Ingresses: where they answer, and what is behind them. */
-import type { Ingress, IngressBackend, Service } from '@flotilla/api';
+import type { Ingress, Service } from '@flotilla/api';
 import { ingressUrls, serviceUrls } from '@flotilla/api/urls';
 import type { VNode } from 'preact';
 import { type Endpoint, endpointsOf, whyNoEndpoints } from '../../objects/endpoints.ts';
-import type { Health } from '../../objects/health.ts';
+import { type Rule, backendHealth, listRules } from '../../objects/ingress.ts';
 import { referenceTo } from '../../objects/kinds.ts';
 import { Card, Facts, chips } from '../../parts/card.tsx';
 import { type Column, Table } from '../../parts/list.tsx';
@@ -26,23 +26,11 @@ function linksTo(urls: readonly string[]): VNode[] | undefined {
   ));
 }
 
-interface Rule {
-  readonly match: string;
-  readonly backend: IngressBackend['service'];
-}
-
-function rulesOf({ spec }: Ingress): readonly Rule[] {
-  const rules = (spec.rules ?? []).flatMap(({ host = '*', http }) =>
-    (http?.paths ?? []).map(({ path = '/', backend }) => ({ match: host + path, backend: backend?.service })),
-  );
-  return spec.defaultBackend ? [...rules, { match: '(default)', backend: spec.defaultBackend.service }] : rules;
-}
-
 export function ServiceSummary({ service }: { readonly service: Service }): VNode {
   const { namespace, name } = service.metadata;
   const { type, ports = [], externalName, selector } = service.spec;
   const ingresses = useObjects('Ingress', { namespace }).value?.filter((one) =>
-    rulesOf(one).some(({ backend }) => backend?.name === name),
+    listRules(one).some(({ backend }) => backend?.name === name),
   );
   const urls = linksTo(serviceUrls(service));
   const tcp = ports.find(({ protocol }) => protocol === 'TCP');
@@ -97,17 +85,6 @@ function Endpoints({ service }: { readonly service: Service }): VNode {
 export function IngressSummary({ ingress }: { readonly ingress: Ingress }): VNode {
   const { namespace } = ingress.metadata;
   const [services, slices] = [useObjects('Service', { namespace }), useObjects('EndpointSlice', { namespace })];
-  const backendHealth = ({ backend }: Rule): Health => {
-    const service = services.value?.find(({ metadata }) => metadata.name === backend?.name);
-    if (!service) return { tone: 'bad', word: 'No such Service' };
-    if (service.spec.type === 'ExternalName') return { tone: 'done', word: 'ExternalName' };
-    const wanted = backend?.port;
-    if (!service.spec.ports?.some(({ name, port }) => (wanted?.name ? name === wanted.name : port === wanted?.number)))
-      return { tone: 'bad', word: 'No such port' };
-    return endpointsOf(service, slices.value ?? []).some(({ isReady }) => isReady)
-      ? { tone: 'good', word: 'Ready' }
-      : { tone: 'bad', word: 'No endpoints' };
-  };
   const columns: readonly Column<Rule>[] = [
     { title: 'Host and path', cell: ({ match }) => match },
     {
@@ -120,7 +97,11 @@ export function IngressSummary({ ingress }: { readonly ingress: Ingress }): VNod
           </>
         ),
     },
-    { title: 'State', cell: (rule) => services.value && slices.value && <State {...backendHealth(rule)} /> },
+    {
+      title: 'State',
+      cell: (rule) =>
+        services.value && slices.value && <State {...backendHealth(rule, services.value, slices.value)} />,
+    },
   ];
   return (
     <>
@@ -129,7 +110,7 @@ export function IngressSummary({ ingress }: { readonly ingress: Ingress }): VNod
       </Card>
       <Card title="Rules">
         <Problems readings={[services, slices]} />
-        <Table columns={columns} rows={rulesOf(ingress)} keyOf={({ match }) => match} />
+        <Table columns={columns} rows={listRules(ingress)} keyOf={({ match }) => match} />
       </Card>
     </>
   );

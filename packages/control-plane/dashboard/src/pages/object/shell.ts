@@ -1,16 +1,9 @@
-/** Joins a terminal on the page to `exec` of a pod, by `v5.channel.k8s.io`: the first byte of a message names its channel. */
-import type { Status } from '@flotilla/api';
+/** A terminal on the page, with a shell in a container. */
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
-import { openSocket } from '../../server/request.ts';
+import { connectShell } from '../../server/exec.ts';
 
-const channels = { input: 0, status: 3, size: 4 } as const;
-const command = ['sh', '-c', 'export TERM=xterm-256color; command -v bash >/dev/null && exec bash; exec sh'];
-
-export function openShell(
-  element: HTMLElement,
-  { podPath, container }: Record<'podPath' | 'container', string>,
-): { close(): void } {
+export function openShell(element: HTMLElement, target: Record<'podPath' | 'container', string>): { close(): void } {
   const terminal = new Terminal({ fontSize: 13, fontFamily: getComputedStyle(element).fontFamily });
   const fitting = new FitAddon();
   terminal.loadAddon(fitting);
@@ -19,39 +12,10 @@ export function openShell(
   const sizes = new ResizeObserver(() => fitting.fit());
   sizes.observe(element);
 
-  const query = new URLSearchParams({ container, stdin: 'true', stdout: 'true', tty: 'true' });
-  for (const word of command) query.append('command', word);
-  const socket = openSocket(`${podPath}/exec?${query.toString()}`, ['v5.channel.k8s.io']);
-  socket.binaryType = 'arraybuffer';
-  const send = (channel: number, text: string): void => {
-    if (socket.readyState === WebSocket.OPEN)
-      socket.send(new TextEncoder().encode(String.fromCharCode(channel) + text));
-  };
-  const sendSize = (): void => send(channels.size, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
-  terminal.onData((text) => send(channels.input, text));
-  terminal.onResize(sendSize);
-
-  // A browser does not tell a page why a websocket was refused.
-  let exitMessage =
-    'Could not open a shell: the container must be running, and you need permission to create pods/exec.';
-  socket.onopen = () => {
-    exitMessage = 'The connection was lost.';
-    sendSize();
-    terminal.focus();
-  };
-  socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
-    const message = new Uint8Array(data);
-    const bytes = message.subarray(1);
-    if (message[0] !== channels.status) terminal.write(bytes);
-    else if (bytes.length > 0)
-      exitMessage = (JSON.parse(new TextDecoder().decode(bytes)) as Status).message ?? 'The shell exited.';
-  };
-  socket.onclose = () => terminal.write(`\r\n${exitMessage}`);
-
+  const disconnect = connectShell(terminal, target);
   return {
     close() {
-      socket.onclose = null;
-      socket.close();
+      disconnect();
       sizes.disconnect();
       terminal.dispose();
     },

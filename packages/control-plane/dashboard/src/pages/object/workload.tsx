@@ -3,7 +3,7 @@ import type { Container, KubeObject, Node, Pod, PodSpec } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { labelTexts } from '../../objects/endpoints.ts';
 import { containerHealth } from '../../objects/health.ts';
-import { podsByWorkload } from '../../objects/holdings.ts';
+import { podsByWorkload, podsOfStackService } from '../../objects/holdings.ts';
 import { isKind } from '../../objects/kinds.ts';
 import { containersOf, dependenciesOf, podSpecOf } from '../../objects/pod-spec.ts';
 import {
@@ -24,7 +24,6 @@ import { Usage } from '../../parts/usage.tsx';
 import { useObjects } from '../../server/use-objects.ts';
 import { useWorkloads } from '../../server/use-workloads.ts';
 import { rollBack } from '../../server/writes.ts';
-import { podsOfStackService } from '../addons.tsx';
 import { PodList } from '../pods.tsx';
 
 const Diff = lazy(async () => (await import('../../parts/code.tsx')).Diff);

@@ -8,58 +8,16 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { kindOf } from '../../objects/kinds.ts';
 import { Action } from '../../parts/action.tsx';
-import { Diff, Editor, yamlOf } from '../../parts/code.tsx';
+import { Diff, Editor } from '../../parts/code.tsx';
 import { resourceOf } from '../../server/discovery.ts';
-import { sentenceOf } from '../../server/request.ts';
+import { type Draft, type Verdict, checkDraft, formatYaml, rebaseDraft, writablePart } from '../../server/drafts.ts';
 import { replace } from '../../server/writes.ts';
-
-interface Draft {
-  readonly text: string;
-  /** The object when the editing began. */
-  readonly base: KubeObject;
-}
-
-interface Verdict {
-  readonly tone: 'good' | 'waiting' | 'bad';
-  readonly text: string;
-  /** The object that the server would store. */
-  readonly result?: KubeObject;
-}
 
 const typingPauseMs = 400;
 
 /** Keyed by uid. A draft survives a look at another tab or page. */
 const drafts = new Map<string | undefined, Draft>();
 addEventListener('beforeunload', (event) => drafts.size > 0 && event.preventDefault());
-
-/** The part of an object that an update can change. */
-function writablePart(object: KubeObject): unknown {
-  const { managedFields: _fields, resourceVersion: _version, generation: _generation, ...metadata } = object.metadata;
-  return {
-    ...object,
-    metadata,
-    ...(resourceOf(kindOf(object))?.subresources.includes('status') && { status: undefined }),
-  };
-}
-
-/** Moves the draft to the current resourceVersion if only the status has changed, as it does all the time. */
-function rebased({ text, base }: Draft, current: KubeObject): string {
-  if (yamlOf(writablePart(base)) !== yamlOf(writablePart(current))) return text;
-  const lineOf = ({ metadata }: KubeObject): string => `\n  resourceVersion: "${metadata.resourceVersion}"`;
-  return text.replace(lineOf(base), lineOf(current));
-}
-
-async function check(draft: Draft, current: KubeObject): Promise<Verdict> {
-  try {
-    const { result, warnings } = await replace(current, { yaml: rebased(draft, current), dryRun: true });
-    const text = 'The server would accept this.';
-    return warnings
-      ? { tone: 'waiting', text: `${text} Warnings: ${warnings}`, result }
-      : { tone: 'good', text, result };
-  } catch (error) {
-    return { tone: 'bad', text: sentenceOf(error) };
-  }
-}
 
 function whyReadOnly({ object, isHidden }: Props): string | undefined {
   if (isHidden) return 'Reveal the values to edit this.';
@@ -88,21 +46,21 @@ export function Yaml(props: Props): VNode {
     setState({ verdict: outcome });
   };
   const apply = async (): Promise<void> => {
-    if (draft) await replace(object, { yaml: rebased(draft, object), dryRun: false });
+    if (draft) await replace(object, { yaml: rebaseDraft(draft, object), dryRun: false });
     finish({ tone: 'good', text: 'Applied.' });
   };
   useEffect(() => {
     if (!draft) return undefined;
     // An answer about a draft that has changed since is dropped.
     const show = (answer: Verdict): unknown => drafts.get(uid) === draft && setState({ verdict: answer });
-    const timer = setTimeout(() => void check(draft, object).then(show), typingPauseMs);
+    const timer = setTimeout(() => void checkDraft(draft, object).then(show), typingPauseMs);
     return () => clearTimeout(timer);
   }, [draft, resourceVersion]);
 
   return (
     <section aria-label="Editor">
       <Editor
-        text={draft?.text ?? yamlOf({ ...object, metadata: { ...object.metadata, managedFields: undefined } })}
+        text={draft?.text ?? formatYaml({ ...object, metadata: { ...object.metadata, managedFields: undefined } })}
         isReadOnly={readOnly !== undefined}
         onEdit={edit}
       />

@@ -1,0 +1,61 @@
+/** How tables filter, sort and print their rows. */
+import type { Cell, KubeObject } from '@flotilla/api';
+import { healthOf } from './health.ts';
+
+export interface SortableColumn<T> {
+  readonly title: string;
+  /** Lets the user sort a list by this column. */
+  readonly sortKey?: ((object: T) => string | number) | undefined;
+}
+
+export interface Order {
+  /** The title of a column. */
+  readonly title: string;
+  readonly direction: 'ascending' | 'descending';
+}
+
+const collator = new Intl.Collator('en', { numeric: true });
+
+export function sortRows<T>(
+  rows: readonly T[],
+  columns: readonly SortableColumn<T>[],
+  order: Order | undefined,
+): readonly T[] {
+  const sortKey = columns.find(({ title }) => title === order?.title)?.sortKey;
+  if (!sortKey) return rows;
+  const keyed = rows.map((row) => ({ row, key: sortKey(row) }));
+  keyed.sort((one, other) =>
+    typeof one.key === 'number' ? one.key - Number(other.key) : collator.compare(one.key, String(other.key)),
+  );
+  return (order?.direction === 'descending' ? keyed.reverse() : keyed).map(({ row }) => row);
+}
+
+/** The text of an object that a filter searches by default. */
+export function searchableText(object: KubeObject): string {
+  return [object.kind, object.metadata.namespace, object.metadata.name, healthOf(object).word].join(' ');
+}
+
+/** Keeps the rows whose text contains every word of the filter, in any case. */
+export function filterRows<T>(rows: readonly T[], filter: string, toText: (row: T) => string): readonly T[] {
+  const words = filter.toLowerCase().split(' ');
+  return rows.filter((row) => words.every((word) => toText(row).toLowerCase().includes(word)));
+}
+
+/** A cell of the server's table. One that kubectl would print as `<none>` stays empty. */
+export function cellText(cell: Cell | undefined): string {
+  if (cell === null || cell === undefined || cell === '<none>' || cell === '<unset>') return '';
+  return typeof cell === 'object' ? JSON.stringify(cell) : String(cell);
+}
+
+const units = [
+  { suffix: 'd', ms: 86_400_000 },
+  { suffix: 'h', ms: 3_600_000 },
+  { suffix: 'm', ms: 60_000 },
+  { suffix: 's', ms: 1_000 },
+] as const;
+
+/** An age such as `90s` or `3h`, in the largest unit that fits twice, and the length of that unit. */
+export function formatAge(ageMs: number): { readonly text: string; readonly unitMs: number } {
+  const { suffix, ms } = units.find((unit) => ageMs >= 2 * unit.ms) ?? units[3];
+  return { text: `${Math.floor(Math.max(0, ageMs) / ms)}${suffix}`, unitMs: ms };
+}
