@@ -1,0 +1,218 @@
+/** The word, tone and reason that the page shows for an object, and for a rollout. */
+import type { ContainerStatus } from '@flotilla/api';
+import t from 'tap';
+import { conditionsOf, containerHealth, healthOf } from '../../dist/objects/health.js';
+import { type RollingWorkload, rolloutOf } from '../../dist/objects/rollout.js';
+import { type Fields, asJson, object } from '../support/objects.ts';
+
+type Shown = readonly [tone: string, word: string, why?: string];
+const shown = ([tone, word, why]: Shown): unknown => asJson({ tone, word, why });
+const is = (type: string, status: string, reason?: string, message?: string) => ({ type, status, reason, message });
+const having = (...conditions: readonly object[]) => ({ status: { conditions } });
+
+function table(kind: string, cases: readonly (readonly [string, Fields, Shown])[]): void {
+  void t.test(`the health of a ${kind} follows from its status`, async (t) => {
+    for (const [title, fields, expected] of cases)
+      t.strictSame(asJson(healthOf(object(kind, fields))), shown(expected), title);
+  });
+}
+
+const inContainer = (state: object, more: object = {}) => ({
+  status: { phase: 'Running', containerStatuses: [{ name: 'app', state, ...more }] },
+});
+const killed = { terminated: { exitCode: 137, reason: 'OOMKilled' } };
+const unscheduled = having(is('PodScheduled', 'False', 'Unschedulable', '0/1 nodes are available'));
+const deleted = { deletionTimestamp: '2026-01-01T00:00:00Z' };
+
+table('Pod', [
+  ['new', {}, ['waiting', 'Pending']],
+  ['succeeded', { status: { phase: 'Succeeded' } }, ['done', 'Completed']],
+  [
+    'evicted',
+    { status: { phase: 'Failed', reason: 'Evicted', message: 'low on memory' } },
+    ['bad', 'Evicted', 'low on memory'],
+  ],
+  ['failed without a reason', { status: { phase: 'Failed', message: 'gone' } }, ['bad', 'Failed', 'gone']],
+  [
+    'failed in a container',
+    { status: { ...inContainer(killed).status, phase: 'Failed' } },
+    ['bad', 'OOMKilled', 'Container app exited with code 137 (OOMKilled)'],
+  ],
+  ['pending with a reason', { status: { phase: 'Pending', reason: 'Old' } }, ['waiting', 'Pending']],
+  ['unschedulable', unscheduled, ['waiting', 'Unschedulable', '0/1 nodes are available']],
+  ['just bound', { ...unscheduled, spec: { nodeName: 'a' } }, ['waiting', 'Pending']],
+  [
+    'crash loop',
+    inContainer({ waiting: { reason: 'CrashLoopBackOff', message: 'back-off' } }, { lastState: killed }),
+    ['bad', 'CrashLoopBackOff', 'Container app exited with code 137 (OOMKilled); waiting to restart'],
+  ],
+  [
+    'crash loop without a last state',
+    inContainer({ waiting: { reason: 'CrashLoopBackOff' } }),
+    ['bad', 'CrashLoopBackOff', 'CrashLoopBackOff'],
+  ],
+  [
+    'no image',
+    inContainer({ waiting: { reason: 'ErrImagePull', message: 'not found' } }, { lastState: killed }),
+    ['bad', 'ErrImagePull', 'not found'],
+  ],
+  ['being created', inContainer({ waiting: { reason: 'ContainerCreating' } }), ['waiting', 'Not ready']],
+  ['initializing', inContainer({ waiting: { reason: 'PodInitializing' } }), ['waiting', 'Not ready']],
+  ['one container has completed', inContainer({ terminated: { exitCode: 0 } }), ['waiting', 'Not ready']],
+  [
+    'failed init container',
+    { status: { initContainerStatuses: [{ name: 'idle' }, { name: 'init', state: { terminated: { exitCode: 1 } } }] } },
+    ['bad', 'Failed', 'Container init exited with code 1'],
+  ],
+  ['ready', having(is('Ready', 'True')), ['good', 'Running']],
+  [
+    'failing its probe',
+    {
+      status: {
+        phase: 'Running',
+        conditions: [is('Initialized', 'True'), is('Ready', 'False', 'X', 'unready: [app]')],
+      },
+    },
+    ['waiting', 'Not ready', 'unready: [app]'],
+  ],
+  ['terminating', { metadata: deleted, ...having(is('Ready', 'True', 'X', 'fine')) }, ['waiting', 'Terminating']],
+  [
+    'held by finalizers',
+    { metadata: { ...deleted, finalizers: ['a', 'b'] } },
+    ['waiting', 'Terminating', 'Waiting for finalizers: a, b'],
+  ],
+]);
+
+table('Namespace', [
+  ['active', { status: { phase: 'Active' } }, ['good', 'Active']],
+  ['being emptied', { metadata: deleted }, ['waiting', 'Terminating']],
+  [
+    'stuck',
+    {
+      metadata: deleted,
+      ...having(
+        is('A', 'True', '', 'Pods remain'),
+        is('B', 'False', '', 'Fine'),
+        is('C', 'True', '', 'Finalizers remain'),
+      ),
+    },
+    ['waiting', 'Terminating', 'Pods remain. Finalizers remain'],
+  ],
+]);
+
+table('Node', [
+  ['ready', { ...having(is('DiskPressure', 'False'), is('Ready', 'True')), spec: undefined }, ['good', 'Ready']],
+  ['cordoned', { ...having(is('Ready', 'True')), spec: { unschedulable: true } }, ['waiting', 'Cordoned']],
+  ['silent', having(is('Ready', 'Unknown', 'X', 'no heartbeat')), ['bad', 'Not ready', 'no heartbeat']],
+  ['under pressure', having(is('Ready', 'True'), is('DiskPressure', 'True', 'Full')), ['bad', 'DiskPressure', 'Full']],
+  ['not reported yet', {}, ['waiting', 'Unknown']],
+]);
+
+table('Job', [
+  ['new', {}, ['good', '0/1 done']],
+  ['running', { spec: { completions: 5 }, status: { succeeded: 2 } }, ['good', '2/5 done']],
+  ['suspended', { spec: { suspend: true } }, ['done', 'Suspended']],
+  ['complete', having(is('Failed', 'False'), is('Complete', 'True')), ['done', 'Complete']],
+  [
+    'failed',
+    having(is('Failed', 'True', 'BackoffLimitExceeded', 'too often')),
+    ['bad', 'BackoffLimitExceeded', 'too often'],
+  ],
+]);
+
+table('CronJob', [
+  ['scheduled', { spec: { schedule: '@daily' } }, ['done', '@daily']],
+  ['without a schedule', {}, ['done', '']],
+  ['suspended', { spec: { schedule: '@daily', suspend: true } }, ['done', 'Suspended']],
+]);
+
+table('DaemonSet', [
+  ['new', {}, ['good', '0/0 ready']],
+  ['starting', { status: { numberReady: 1, desiredNumberScheduled: 2 } }, ['waiting', '1/2 ready']],
+]);
+
+for (const kind of ['Deployment', 'StatefulSet', 'ReplicaSet']) {
+  const spec = { replicas: 2 };
+  table(kind, [
+    ['new', { spec }, ['waiting', '0/2 ready']],
+    ['ready', { spec, status: { readyReplicas: 2 } }, ['good', '2/2 ready']],
+    ['surging', { spec, status: { readyReplicas: 3 } }, ['good', '3/2 ready']],
+    ['over quota', { spec, ...having(is('ReplicaFailure', 'True', 'X', 'quota')) }, ['bad', '0/2 ready', 'quota']],
+    ['past its deadline', { spec, ...having(is('Progressing', 'False', 'X', 'late')) }, ['bad', '0/2 ready', 'late']],
+  ]);
+}
+
+const portsError = having(is('LoadBalancerPortsError', 'True', 'X', 'port 80 is taken'));
+table('Service', [
+  ['plain', {}, ['done', '']],
+  ['with a port that is taken', portsError, ['bad', 'Not served', 'port 80 is taken']],
+]);
+
+const inPhases = (tone: string, ...phases: readonly string[]) =>
+  phases.map((phase) => [phase, { status: { phase } }, [tone, phase]] as const);
+table('Widget', [
+  ...['Ready', 'Available', 'Established'].map(
+    (type) => [type, having({}, is('Other', 'False'), is(type, 'True')), ['good', type]] as const,
+  ),
+  ['unavailable', having(is('Available', 'False', 'X', 'no endpoints')), ['bad', 'Not available', 'no endpoints']],
+  ["a Service's condition", portsError, ['done', '']],
+  ['with a message', { status: { phase: 'Failed', message: 'broken' } }, ['bad', 'Failed', 'broken']],
+  ...inPhases('good', 'Active', 'Available', 'Bound', 'Ready', 'Running'),
+  ...inPhases('waiting', 'Pending', 'Starting', 'Waiting'),
+  ...inPhases('bad', 'Failed', 'Lost', 'Unhealthy'),
+  ...inPhases('done', 'NotReady', 'ReadyToGo', 'NotPending', 'PendingDelete', 'NotFailed', 'FailedOver'),
+]);
+
+void t.test('conditions of an unexpected shape are ignored', async (t) => {
+  t.strictSame(conditionsOf(object('Widget', { status: { conditions: 'fine' } })), []);
+  t.strictSame(conditionsOf(object('Widget', { status: { conditions: [null, { type: 'A' }] } })), [{ type: 'A' }]);
+});
+
+void t.test('a container shows its state, and how its previous run ended', async (t) => {
+  const restarted = { name: 'app', lastState: { terminated: { reason: 'Completed' } }, restartCount: 2 };
+  const why = 'Container app exited with code 0 (Completed); restarts: 2';
+  const cases: readonly (readonly [object | undefined, Shown])[] = [
+    [undefined, ['waiting', 'Waiting']],
+    [{ state: { running: {} }, ready: true }, ['good', 'Running']],
+    [{ ...restarted, state: { running: {} }, ready: false }, ['waiting', 'Not ready', why]],
+    [{ state: { terminated: { exitCode: 0 } } }, ['done', 'Completed']],
+    [{ name: 'app', state: killed }, ['bad', 'OOMKilled', 'Container app exited with code 137 (OOMKilled)']],
+    [{ state: { waiting: { reason: 'ContainerCreating' } } }, ['waiting', 'ContainerCreating']],
+    [{ state: { waiting: { reason: 'ErrImagePull', message: 'denied' } } }, ['bad', 'ErrImagePull', 'denied']],
+    [
+      { ...restarted, state: { waiting: { reason: 'CrashLoopBackOff', message: 'back-off' } } },
+      ['bad', 'CrashLoopBackOff', why],
+    ],
+  ];
+  for (const [status, expected] of cases)
+    t.strictSame(asJson(containerHealth(status as ContainerStatus)), shown(expected));
+});
+
+void t.test('a rollout is complete once the newest generation has all its replicas and no old ones', async (t) => {
+  const done = { observedGeneration: 2, replicas: 3, updatedReplicas: 3, availableReplicas: 3 };
+  const all = '3 of 3 replicas updated, 3 available';
+  const cases: readonly (readonly [string, Fields, Shown])[] = [
+    ['Deployment', { status: done }, ['good', 'Complete', all]],
+    ['Deployment', {}, ['waiting', 'In progress', '0 of 3 replicas updated, 0 available']],
+    ['Deployment', { status: { ...done, observedGeneration: 1 } }, ['waiting', 'In progress', all]],
+    ['Deployment', { status: { ...done, replicas: 4 } }, ['waiting', 'In progress', `${all}, 1 old`]],
+    ['Deployment', { status: done, spec: { replicas: 3, paused: true } }, ['done', 'Paused', all]],
+    ['Deployment', { status: { ...done, conditions: [is('Progressing', 'False')] } }, ['bad', 'Stalled', all]],
+    [
+      'StatefulSet',
+      { status: { ...done, availableReplicas: 2 }, spec: { replicas: 3, paused: true } },
+      ['waiting', 'In progress', '3 of 3 replicas updated, 2 available'],
+    ],
+    [
+      'DaemonSet',
+      {
+        status: { desiredNumberScheduled: 5, currentNumberScheduled: 4, updatedNumberScheduled: 1, numberAvailable: 2 },
+      },
+      ['waiting', 'In progress', '1 of 5 replicas updated, 2 available, 3 old'],
+    ],
+  ];
+  for (const [kind, fields, expected] of cases) {
+    const workload = object<RollingWorkload>(kind, { metadata: { generation: 2 }, spec: { replicas: 3 }, ...fields });
+    t.strictSame(rolloutOf(workload), shown(expected));
+  }
+});

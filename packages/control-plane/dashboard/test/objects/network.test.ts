@@ -1,0 +1,110 @@
+/** The endpoints of a Service, why it has none, and the backends of an Ingress. */
+import type { EndpointSlice, Pod, Service } from '@flotilla/api';
+import t from 'tap';
+import { endpointsOf, whyNoEndpoints } from '../../dist/objects/endpoints.js';
+import { backendHealth, listRules } from '../../dist/objects/ingress.js';
+import { type Fields, asJson, object, pod } from '../support/objects.ts';
+
+const service = (spec: object, name = 'web'): Service => object('Service', { metadata: { name }, spec });
+const labels = { 'kubernetes.io/service-name': 'web' };
+const slice = (fields: Fields = {}): EndpointSlice =>
+  object('EndpointSlice', {
+    metadata: { labels },
+    ports: [{ port: 8080 }],
+    endpoints: [{ addresses: ['10.0.0.1'] }],
+    ...fields,
+  });
+
+void t.test('a Service has an endpoint for each address and port of its own slices', async (t) => {
+  const endpoints = [
+    { addresses: ['10.0.0.1'], conditions: { ready: true }, targetRef: { kind: 'Pod', name: 'a' }, nodeName: 'n' },
+    { addresses: ['10.0.0.2'], conditions: { ready: false }, targetRef: { kind: 'Node', name: 'b' } },
+  ];
+  const slices = [
+    slice({ endpoints, ports: [{ port: 53 }, { port: 53, protocol: 'UDP' }] }),
+    slice({ addressType: 'IPv6', endpoints: [{ addresses: ['fd00::1'] }], ports: [{ port: 1 }, { port: 2 }] }),
+    slice({ endpoints: null }),
+    slice({ ports: null }),
+    slice({ metadata: { labels, namespace: 'blog' } }),
+    slice({ metadata: {} }),
+  ];
+  t.strictSame(asJson(endpointsOf(service({ ports: [{ port: 80 }] }), slices)), [
+    { address: '10.0.0.1:53', isReady: true, pod: 'a', node: 'n' },
+    { address: '10.0.0.2:53', isReady: false },
+    { address: '[fd00::1]:1', isReady: true },
+    { address: '[fd00::1]:2', isReady: true },
+  ]);
+  t.strictSame(asJson(endpointsOf(service({}), [slice()])), [{ address: '10.0.0.1', isReady: true }], 'without ports');
+});
+
+void t.test('the page says why a Service has no endpoints', async (t) => {
+  const selector = { app: 'web', tier: 'front' };
+  const selected = (name: string, status?: object): Pod =>
+    pod(name, {
+      metadata: { labels: selector },
+      spec: { containers: [{}, { ports: [{ name: 'admin' }, { name: 'http', protocol: 'TCP' }] }] },
+      status,
+    });
+  const ready = selected('ready', { conditions: [{ type: 'Ready', status: 'True' }] });
+  const close = pod('close', { metadata: { labels: { app: 'web' } } });
+  const to = (targetPort: unknown, protocol = 'TCP') => ({ selector, ports: [{ targetPort, protocol }] });
+  const cases: readonly (readonly [object, readonly Pod[], string])[] = [
+    [{}, [ready], 'The Service has no selector. Add one, or create an EndpointSlice with a ready address.'],
+    [{ selector }, [pod('far')], 'No pod in shop matches the selector app=web,tier=front.'],
+    [
+      { selector },
+      [pod('far'), close],
+      'No pod in shop matches the selector app=web,tier=front. Pod close lacks only tier=front.',
+    ],
+    [{ selector: { app: 'db' } }, [close], 'No pod in shop matches the selector app=db.'],
+    [to('https'), [ready], 'No selected pod has a TCP port named "https", which is the targetPort.'],
+    [to('http', 'UDP'), [ready], 'No selected pod has a UDP port named "http", which is the targetPort.'],
+    [to('http'), [selected('new'), ready], 'Waiting for the EndpointSlice controller.'],
+    [to(80), [close, selected('new')], 'No selected pod is ready. new is Pending.'],
+    [
+      { selector },
+      [selected('old', { phase: 'Failed', reason: 'Evicted', message: 'no disk' })],
+      'No selected pod is ready. old is Evicted: no disk',
+    ],
+  ];
+  for (const [spec, pods, expected] of cases) t.equal(whyNoEndpoints(service(spec), pods), expected);
+});
+
+void t.test('an Ingress has a rule for each path, and one for its default backend', async (t) => {
+  const backend = { service: { name: 'web' } };
+  const rules = [
+    { host: 'a.example', http: { paths: [{ path: '/api', backend }] } },
+    { http: { paths: [{}] } },
+    { host: 'b.example' },
+  ];
+  t.strictSame(asJson(listRules(object('Ingress', { spec: { rules, defaultBackend: backend } }))), [
+    { match: 'a.example/api', backend: { name: 'web' } },
+    { match: '*/' },
+    { match: '(default)', backend: { name: 'web' } },
+  ]);
+  t.strictSame(listRules(object('Ingress')), []);
+});
+
+void t.test('a backend is ready if its Service has the port and a ready endpoint', async (t) => {
+  const ports = [{ port: 81 }, { name: 'http', port: 80 }];
+  const services = [
+    service({ ports }),
+    service({ ports }, 'idle'),
+    service({ type: 'ExternalName' }, 'alias'),
+    service({}, 'headless'),
+  ];
+  const slices = [slice(), slice({ endpoints: [{ addresses: ['10.0.0.2'], conditions: { ready: false } }] })];
+  const cases = [
+    [{ name: 'web', port: { number: 80 } }, 'good', 'Ready'],
+    [{ name: 'web', port: { name: 'http' } }, 'good', 'Ready'],
+    [{ name: 'web', port: { number: 443 } }, 'bad', 'No such port'],
+    [{ name: 'web', port: { name: 'https' } }, 'bad', 'No such port'],
+    [{ name: 'web' }, 'bad', 'No such port'],
+    [{ name: 'headless' }, 'bad', 'No such port'],
+    [{ name: 'idle', port: { number: 80 } }, 'bad', 'No endpoints'],
+    [{ name: 'alias' }, 'done', 'ExternalName'],
+    [undefined, 'bad', 'No such Service'],
+  ] as const;
+  for (const [backend, tone, word] of cases)
+    t.strictSame(backendHealth({ match: '/', backend }, services, slices), { tone, word });
+});

@@ -1,0 +1,155 @@
+/** The requests with which the page changes the cluster. */
+import type { Deployment, Node, Pod } from '@flotilla/api';
+import t from 'tap';
+import { checkDraft, formatYaml, rebaseDraft } from '../../dist/server/drafts.js';
+import { drain, remove, replace, restart, rollBack, scale } from '../../dist/server/writes.js';
+import { type Sent, discoverKinds, openBrowser, refusal } from '../support/browser.ts';
+import { controlledBy, object, pod } from '../support/objects.ts';
+
+await discoverKinds(t);
+
+const manager = '?fieldManager=flotilla-dashboard';
+const path = '/apis/apps/v1/namespaces/shop/deployments/web';
+const cause = 'kubernetes.io/change-cause';
+const web = object<Deployment>('Deployment', { metadata: { uid: 'u1', annotations: { team: 'a', [cause]: 'new' } } });
+const summarize = ({ method, path, headers, body }: Sent): readonly unknown[] => [
+  method,
+  path,
+  headers?.['content-type'],
+  JSON.parse(body ?? ''),
+];
+
+void t.test('scale, roll back and delete send what kubectl sends', async (t) => {
+  const { requests } = openBrowser(t);
+  const template = { metadata: { labels: { app: 'web' } }, spec: { containers: [] } };
+  await scale(web, 0);
+  await rollBack(web, {
+    number: 1,
+    template,
+    source: object<never>('ReplicaSet', { metadata: { annotations: { [cause]: 'old' } } }),
+  });
+  await rollBack(web, { number: 1, template, source: object<never>('ReplicaSet') });
+  await remove(web);
+  const rollback = (value: object) => [
+    'PATCH',
+    path + manager,
+    'application/json-patch+json',
+    [
+      { op: 'replace', path: '/spec/template', value: template },
+      { op: 'add', path: '/metadata/annotations', value },
+    ],
+  ];
+  t.strictSame(requests.map(summarize), [
+    ['PATCH', `${path}/scale${manager}`, 'application/merge-patch+json', { spec: { replicas: 0 } }],
+    rollback({ team: 'a', [cause]: 'old' }),
+    rollback({ team: 'a' }),
+    ['DELETE', path + manager, 'application/json', { propagationPolicy: 'Background', preconditions: { uid: 'u1' } }],
+  ]);
+});
+
+void t.test('a restart stamps the pod template with the time', async (t) => {
+  const { requests } = openBrowser(t);
+  await restart(web);
+  const annotations = { 'kubectl.kubernetes.io/restartedAt': /^\d{4}-.*Z$/ };
+  t.match(requests.map(summarize), [
+    ['PATCH', path + manager, 'merge-patch', { spec: { template: { metadata: { annotations } } } }],
+  ]);
+});
+
+void t.test('a draft is checked by a strict dry run, and applied by a strict update', async (t) => {
+  const answers = [
+    Response.json(web),
+    Response.json(web, { headers: { warning: '299 - "old", 299 - "odd"' } }),
+    refusal(422, 'invalid'),
+  ];
+  const { requests, paths } = openBrowser(t, () => answers.shift() ?? web);
+  const check = () => checkDraft({ text: 'kind: X', base: web }, web);
+  t.strictSame(await check(), { tone: 'good', text: 'The server would accept this.', result: web });
+  t.strictSame(await check(), {
+    tone: 'waiting',
+    text: 'The server would accept this. Warnings: "old", "odd"',
+    result: web,
+  });
+  t.strictSame(await check(), { tone: 'bad', text: 'invalid' });
+  await replace(web, { yaml: 'kind: X', dryRun: false });
+  const strict = `${path}${manager}&fieldValidation=Strict`;
+  t.strictSame(paths().slice(2), [`${strict}&dryRun=All`, strict]);
+  for (const sent of requests)
+    t.hasStrict(sent, { method: 'PUT', headers: { 'content-type': 'application/yaml' }, body: 'kind: X' });
+});
+
+void t.test("a draft moves past a change of the status, and never past somebody's edit", async (t) => {
+  const at = (kind: string, version: number, fields: object = {}) =>
+    object(kind, {
+      metadata: { resourceVersion: String(version), generation: version, managedFields: [version] },
+      ...fields,
+    });
+  const draft = (version: number) => `metadata:\n  resourceVersion: "${version}"\n`;
+  const rebased = (kind: string, change: object) =>
+    rebaseDraft({ text: draft(1), base: at(kind, 1) }, at(kind, 2, change));
+  t.equal(rebased('Pod', { status: { phase: 'Running' } }), draft(2));
+  t.equal(rebased('Pod', { spec: { nodeName: 'a' } }), draft(1));
+  for (const kind of ['ConfigMap', 'Unknown'])
+    t.equal(rebased(kind, { status: {} }), draft(1), 'without the subresource, the status is written too');
+});
+
+void t.test('YAML has sorted keys, unfolded lines, and quotes where Kubernetes needs them', async (t) => {
+  const long = 'word '.repeat(30).trim();
+  t.equal(formatYaml({ b: 'yes', a: long }), `a: ${long}\nb: "yes"\n`);
+});
+
+const node = object<Node>('Node', { metadata: { name: 'n1' } });
+const evictions = (requests: readonly Sent[]) =>
+  requests.flatMap(({ path }) => /pods\/(\w+)\/eviction/.exec(path)?.[1] ?? []);
+
+void t.test('a drain cordons the node, waits for disruption budgets, and ends when its pods are gone', async (t) => {
+  const staying = [
+    pod('daemon', { metadata: controlledBy('logs', 'DaemonSet') }),
+    pod('leaving', { metadata: { deletionTimestamp: 'now' } }),
+  ];
+  const lists: Pod[][] = [
+    [pod('guarded'), pod('gone'), pod('replaced'), pod('free'), ...staying],
+    [pod('guarded'), pod('newcomer')],
+    [pod('newcomer')],
+  ];
+  const refusals = [refusal(429, 'The budget needs 1 pod.'), refusal(404, 'not found'), refusal(409, 'other uid')];
+  const browser = openBrowser(t, ({ method }) =>
+    method === 'POST' ? (refusals.shift() ?? {}) : { items: method === 'GET' && lists.shift() },
+  );
+  const reports: string[] = [];
+  const drained = drain(node, { signal: new AbortController().signal, report: (sentence) => reports.push(sentence) });
+  await browser.advance(2_000);
+  await drained;
+  const [cordon, list, eviction] = browser.requests as [Sent, Sent, Sent];
+  t.strictSame(summarize(cordon), [
+    'PATCH',
+    `/api/v1/nodes/n1${manager}`,
+    'application/merge-patch+json',
+    { spec: { unschedulable: true } },
+  ]);
+  t.equal(list.path, '/api/v1/pods?fieldSelector=spec.nodeName=n1');
+  t.strictSame(summarize(eviction), [
+    'POST',
+    `/api/v1/namespaces/shop/pods/guarded/eviction${manager}`,
+    'application/json',
+    {
+      apiVersion: 'policy/v1',
+      kind: 'Eviction',
+      metadata: { name: 'guarded', namespace: 'shop' },
+      deleteOptions: { preconditions: { uid: 'guarded' } },
+    },
+  ]);
+  t.strictSame(evictions(browser.requests), ['guarded', 'gone', 'replaced', 'free', 'guarded']);
+  t.strictSame(reports, ['Pods left: 5. shop/guarded: The budget needs 1 pod.', 'Pods left: 1. ']);
+});
+
+void t.test('a drain stops evicting when its dialog closes or an eviction is forbidden', async (t) => {
+  const dialog = new AbortController();
+  let evict = (): unknown => refusal(403, 'forbidden');
+  const { requests } = openBrowser(t, ({ method }) => (method === 'POST' ? evict() : { items: [pod('a'), pod('b')] }));
+  const start = () => drain(node, { signal: dialog.signal, report: () => undefined });
+  await t.rejects(start(), { code: 403 });
+  evict = () => dialog.abort() ?? {};
+  await t.rejects(start(), { name: 'AbortError' });
+  t.strictSame(evictions(requests), ['a', 'a']);
+});
