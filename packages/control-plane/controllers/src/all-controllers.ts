@@ -28,7 +28,6 @@ import { localVolumeProvisioner } from './local-volumes/index.ts';
 import { namespaceController } from './namespace/index.ts';
 import { nodeIpamController } from './node-ipam/index.ts';
 import { nodeLifecycleController } from './node-lifecycle/index.ts';
-import { nodeRouteController } from './node-route/index.ts';
 import { nodeTtlController } from './node-ttl/index.ts';
 import { podGarbageCollector } from './pod-gc/index.ts';
 import { rebalanceController } from './rebalance/index.ts';
@@ -87,7 +86,6 @@ export const allControllers: readonly ControllerDefinition[] = [
   podGarbageCollector,
   cloudNodeController,
   cloudNodeLifecycleController,
-  nodeRouteController,
   loadBalancerController,
   resourceQuotaController,
   serviceAccountController,

@@ -6,15 +6,7 @@ export type { ControllerHealth } from './health/board.ts';
 export { clusterCidrsOf, controllersOptions } from './options.ts';
 export { localCloud } from './cloud/local.ts';
 export { nodePortsCloud } from './cloud/node-ports.ts';
-export type {
-  CloudProvider,
-  ClusterView,
-  Instance,
-  Instances,
-  LoadBalancers,
-  Route,
-  Routes,
-} from './cloud/provider.ts';
+export type { CloudProvider, ClusterView, Instance, Instances, LoadBalancers } from './cloud/provider.ts';
 export { daemonPod, eligibilityOf } from './daemon-set/eligibility.ts';
 export { podOfTemplate } from './ownership/pod-writer.ts';
 export { memberClaims } from './stateful-set/claims.ts';

@@ -1,4 +1,4 @@
-/** The `local` cloud provider, for a cluster whose nodes all run on this machine. The nodes set their own routes. */
+/** The `local` cloud provider, for a cluster whose nodes all run on this machine. */
 import { hostname, machine, networkInterfaces } from 'node:os';
 import type { Service } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';

@@ -1,5 +1,5 @@
 /**
- * The seam to the infrastructure that a cluster runs on, after Kubernetes' `cloudprovider.Interface`. A provider offers any of three parts,
+ * The seam to the infrastructure that a cluster runs on, after Kubernetes' `cloudprovider.Interface`. A provider offers either or both of two parts,
  * and the controller of an absent part does nothing. Providers never write to the API server: the controllers do.
  *
  * A call that fails is repeated, and a new leader repeats calls that have succeeded. So every call must be idempotent. The leader's fence
@@ -9,7 +9,6 @@ import type { EndpointSlice, Node, Service, coreV1 } from '@flotilla/api';
 
 export interface CloudProvider {
   readonly instances?: Instances;
-  readonly routes?: Routes;
   /** Called at the start of each term. */
   loadBalancers?(cluster: ClusterView): LoadBalancers;
 }
@@ -33,19 +32,6 @@ export interface Instances {
   describe(node: Node, signal: AbortSignal): Promise<Instance>;
   /** `gone` deletes the node, so a provider that is not sure must throw. */
   stateOf(node: Node, signal: AbortSignal): Promise<'running' | 'shutDown' | 'gone'>;
-}
-
-/** Routes a pod CIDR to a node. */
-export interface Route {
-  readonly nodeName: string;
-  readonly cidr: string;
-}
-
-export interface Routes {
-  /** Lists only this cluster's routes: any that no node needs is deleted. */
-  list(signal: AbortSignal): Promise<readonly Route[]>;
-  create(route: Route, node: Node, signal: AbortSignal): Promise<void>;
-  remove(route: Route, signal: AbortSignal): Promise<void>;
 }
 
 /** A load balancer is identified by its Service's key, `namespace/name`. Calls are serialized. */

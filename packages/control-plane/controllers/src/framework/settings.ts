@@ -24,7 +24,7 @@ export interface ControllerSettings {
   readonly podEvictionSeconds: number;
   /** Terminated pods beyond this number are garbage-collected, oldest first. */
   readonly terminatedPodThreshold: number;
-  /** Undefined if an external cloud controller manages nodes, routes and load balancers. */
+  /** Undefined if an external cloud controller manages nodes and load balancers. */
   readonly cloud: CloudProvider | undefined;
   /** At most one for each IP family. Empty if another component allocates pod CIDRs. */
   readonly clusterCidrs: readonly ClusterCidr[];

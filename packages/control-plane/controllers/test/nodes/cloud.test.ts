@@ -1,7 +1,7 @@
-/** The controllers behind the cloud seam, with providers whose machines, routes and load balancers the test can see and change. */
+/** The controllers behind the cloud seam, with providers whose machines and load balancers the test can see and change. */
 import { type Node, nodes, services } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { type Instances, type LoadBalancers, type Routes, localCloud } from '@flotilla/controllers';
+import { type Instances, type LoadBalancers, localCloud } from '@flotilla/controllers';
 import t from 'tap';
 import { type Cluster, startCluster } from '../support/cluster.ts';
 
@@ -46,30 +46,6 @@ t.test('a node that is not ready follows its machine', async (t) => {
   await cluster.run(20_000, 1000);
   const { items } = await cluster.client.resource(nodes).list();
   t.same(items.map(keyOf), ['n1', 'n2', 'own']);
-  await cluster.close();
-});
-
-t.test('each pod range has one route, and a node says when its route is missing', async (t) => {
-  const table = new Map([['10.0.0.0/24', 'deleted']]);
-  let routesMax = 1;
-  const routes: Routes = {
-    list: async () => Array.from(table, ([cidr, nodeName]) => ({ cidr, nodeName })),
-    async create({ cidr, nodeName }) {
-      if (table.size >= routesMax) throw new Error('the table is full');
-      table.set(cidr, nodeName);
-    },
-    remove: async ({ cidr }) => void table.delete(cidr),
-  };
-  const cluster = await startCluster();
-  const unavailable = async (name: string): Promise<string | undefined> =>
-    (await nodeOf(cluster, name)).status?.conditions?.find(({ type }) => type === 'NetworkUnavailable')?.status;
-  await cluster.startControllers({ cloud: { routes }, clusterCidrs: [{ cidr: '10.0.0.0/16', nodePrefixLength: 24 }] });
-  await cluster.run(1000);
-  t.same([await unavailable('n1'), await unavailable('n2')], ['False', 'True']);
-  routesMax = 2;
-  await cluster.run(12_000, 1000);
-  t.same(Object.fromEntries(table), { '10.0.0.0/24': 'n1', '10.0.1.0/24': 'n2' });
-  t.equal(await unavailable('n2'), 'False');
   await cluster.close();
 });
 

@@ -1,6 +1,6 @@
 /** The invariants of the controllers that speak to a cloud provider. */
 import { type Node, nodes, services } from '@flotilla/api';
-import { type CloudProvider, type Route, localCloud } from '@flotilla/controllers';
+import { type CloudProvider, localCloud } from '@flotilla/controllers';
 import { all, create, deleteOne, differences, merge, pick } from './edits.ts';
 import type { Subject } from './history.ts';
 import type { Environment } from './environment.ts';
@@ -53,46 +53,6 @@ const instances: Subject = {
   },
 };
 
-/** The routes of the history that runs, by their texts. */
-const table = new Map<string, Route>();
-const textOf = ({ nodeName, cidr }: Route): string => `${nodeName} ${cidr}`;
-
-const routes: Subject = {
-  name: 'the provider has a route for the range of each node, and no other',
-  controllers: ['node-route-controller'],
-  nodes: 0,
-  restMs: 80_000,
-  settings() {
-    table.clear();
-    const cloud: CloudProvider = {
-      routes: {
-        list: () => Promise.resolve([...table.values()]),
-        create: (route) => Promise.resolve(void table.set(textOf(route), route)),
-        remove: (route) => Promise.resolve(void table.delete(textOf(route))),
-      },
-    };
-    return { cloud };
-  },
-  arrange: () => Promise.resolve(),
-  edits: {
-    'create a node'(environment, dice) {
-      const podCIDR = `10.0.${dice % 4}.0/24`;
-      return create(environment, nodes, {
-        metadata: { name: `node-${dice % 3}` },
-        spec: { podCIDR, podCIDRs: [podCIDR] },
-      });
-    },
-    'delete a node': (environment, dice) => deleteOne(environment, nodes, dice),
-    'lose a route': (_, dice) => Promise.resolve(table.delete(pick([...table.keys()], dice) ?? '')),
-  },
-  async problems(environment) {
-    const present = await all(environment, nodes);
-    const wanted = present.map(({ metadata, spec }) => `${metadata.name} ${spec.podCIDR}`);
-    const unrouted = present.filter(({ status }) => status?.conditions?.[0]?.reason !== 'RouteCreated').length;
-    return differences({ routes: [...table.keys()].sort(), unrouted }, { routes: wanted, unrouted: 0 });
-  },
-};
-
 const loadBalancers: Subject = {
   name: 'each service of type LoadBalancer has an address of its own, while there are any',
   controllers: ['service-lb-controller'],
@@ -121,4 +81,4 @@ const loadBalancers: Subject = {
   },
 };
 
-export const cloudSubjects: readonly Subject[] = [instances, routes, loadBalancers];
+export const cloudSubjects: readonly Subject[] = [instances, loadBalancers];
