@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { type Metafile, type OnResolveArgs, type Plugin, build } from 'esbuild';
 
 /** These libraries have many modules, and need no file beside them. Loading tap alone takes 0.4 s. */
-const joinedLibraries = new Set(['@peculiar/x509', '@opentelemetry/api', 'prom-client', 'jose', 'tap', 'yaml']);
+const joinedLibraries = new Set(['@peculiar/x509', 'jose', 'tap', 'yaml']);
 
 /** Node loads all other packages itself. */
 function isJoined({ path, importer, kind }: OnResolveArgs): boolean {

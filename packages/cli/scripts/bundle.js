@@ -29,7 +29,6 @@ const outdir = `${root}packages/cli/dist/bundle`;
 
 /** Modules that a process may never need, and that take time and memory to load: `tls` alone reads some 150 root certificates. */
 const seldomNeeded = new Set([
-  '@opentelemetry/api',
   'child_process',
   'cluster',
   'dgram',
@@ -65,12 +64,6 @@ const onDemand = {
       contents: lateModule(path),
       resolveDir: pluginData,
     }));
-    // Its index loads all of it, some of which asks Node for more.
-    onLoad({ filter: /[\\/]prom-client[\\/]index[.]js$/ }, ({ path }) => {
-      const part = /^exports[.](\w+) =\s+(require\([^)]+\)[.\w]*);/gm;
-      const getter = "Object.defineProperty(exports, '$1', { enumerable: true, get: () => $2 });";
-      return { contents: readFileSync(path, 'utf8').replace(part, getter) };
-    });
   },
 };
 

@@ -29,3 +29,28 @@ t.test('series begin at their first use, are escaped, and are limited in number'
   for (let i = 0; i < 11_000; i++) total.with(String(i)).add();
   t.equal((await samplesOf(metrics)).length, 10_000);
 });
+
+t.test(
+  'a layout decides the labels of buckets, the space between metrics, and whether unused series are served',
+  async (t) => {
+    const metrics = new Metrics({
+      bucketLabels: (labels, bound) => ({ le: String(bound), ...labels }),
+      servesUnusedSeries: false,
+      metricSeparator: '\n',
+    });
+    const labels = ['peer'] as const;
+    metrics.counter({ name: 'plain', help: 'A.' });
+    metrics.counter({ name: 'sent', help: 'B.', labels }).with('unused');
+    metrics.gauge({ name: 'up', help: 'C.', labels }).with('a').set(0);
+    const sizes = metrics.histogram({ name: 'size', help: 'D.', labels, buckets: [1e6] });
+    sizes.with('unused');
+    sizes.with('a').observe(2);
+    t.strictSame((await metrics.text()).split('\n\n'), [
+      '# HELP plain A.\n# TYPE plain counter\nplain 0',
+      '# HELP sent B.\n# TYPE sent counter',
+      '# HELP up C.\n# TYPE up gauge\nup{peer="a"} 0',
+      '# HELP size D.\n# TYPE size histogram\nsize_bucket{le="1000000",peer="a"} 1\nsize_bucket{le="Infinity",peer="a"} 1\n' +
+        'size_sum{peer="a"} 2\nsize_count{peer="a"} 1\n',
+    ]);
+  },
+);

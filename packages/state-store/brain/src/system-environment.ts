@@ -10,6 +10,7 @@ import {
   systemRandomness,
   withoutBatching,
 } from '@flotilla/base';
+import type { Tally } from '@flotilla/base/metrics';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
 import { diskSpaceOf } from './log/disk-space.ts';
 import type { Files } from './log/files.ts';
@@ -21,7 +22,6 @@ import { type Servers, servePeers } from './servers.ts';
 import type { CallerTls } from './tls/caller-tls.ts';
 import { startGrpcTransport } from './transport/grpc-transport.ts';
 import { peerHandlers } from './transport/peer-handlers.ts';
-import type { Tally } from './metrics/tallied-counter.ts';
 import type { PeerReceiver } from './transport/transport.ts';
 
 export interface BrainOptions {
@@ -66,9 +66,9 @@ export function environmentOf(
     endOfTurn: atTurnEnd,
     soon: withoutBatching,
     startTransport(receiver: PeerReceiver) {
-      const received = talliesOf((From) => metrics.peerReceivedBytes.tally({ From }));
-      const sent = talliesOf((To) => metrics.peerSentBytes.tally({ To }));
-      const failures = talliesOf((To) => metrics.peerSendFailures.tally({ To }));
+      const received = talliesOf((peer) => metrics.peerReceivedBytes.with(peer));
+      const sent = talliesOf((peer) => metrics.peerSentBytes.with(peer));
+      const failures = talliesOf((peer) => metrics.peerSendFailures.with(peer));
       const onReceived = (from: bigint, bytes: number): void => received(from).add(bytes);
       servePeers(servers, peerHandlers({ clusterId, self: self.id, receiver, onReceived }));
       return startGrpcTransport({
@@ -81,7 +81,7 @@ export function environmentOf(
         logger,
         onSent: (to, bytes) => sent(to).add(bytes),
         onDropped: (to) => failures(to).add(1),
-        onRoundTrip: (to, seconds) => metrics.peerRoundTripSeconds.observe({ To: idText(to) }, seconds),
+        onRoundTrip: (to, seconds) => metrics.peerRoundTripSeconds.with(idText(to)).observe(seconds),
         onConnected: (to) => metrics.peerConnections.begun(self.id, to),
         onDisconnected: (to, how) => metrics.peerConnections.ended(self.id, to, how),
       });

@@ -4,12 +4,38 @@
  */
 import { type Labels, type Metric, type Sample, boundText, expositionOf } from './exposition.ts';
 
+/** The choices that the text format leaves open. Scrapers store the labels as text, so a component must not change its layout. */
+export interface Layout {
+  /** Returns the labels of a histogram's bucket. @param bound its upper bound; `Infinity` for the last bucket */
+  bucketLabels(labels: Labels, bound: number): Labels;
+  /** Whether a counter's or histogram's series with labels is served before it has counted anything. */
+  readonly servesUnusedSeries: boolean;
+  /** The text between two metrics. */
+  readonly metricSeparator: '' | '\n';
+}
+
+/** The layout of Go's client library, and so of Kubernetes' components. */
+const goLayout: Layout = {
+  bucketLabels: (labels, bound) => ({ ...labels, le: boundText(bound) }),
+  servesUnusedSeries: true,
+  metricSeparator: '',
+};
+
 /** One series of a counter or a gauge. */
 export class Tally {
   value = 0;
 
   add(amount = 1): void {
     this.value += amount;
+  }
+
+  /** Only for gauges. */
+  set(value: number): void {
+    this.value = value;
+  }
+
+  get isUnused(): boolean {
+    return this.value === 0;
   }
 
   samples(labels: Labels): readonly Sample[] {
@@ -37,11 +63,15 @@ export class Distribution {
     this.#sum += value;
   }
 
-  samples(labels: Labels): readonly Sample[] {
+  get isUnused(): boolean {
+    return this.#counts.length === 0;
+  }
+
+  samples(labels: Labels, layout: Layout): readonly Sample[] {
     let count = 0;
     const buckets = [...this.#bounds, Infinity].map((bound, i) => {
       count += this.#counts[i] ?? 0;
-      return { suffix: '_bucket', labels: { ...labels, le: boundText(bound) }, value: count };
+      return { suffix: '_bucket', labels: layout.bucketLabels(labels, bound), value: count };
     });
     return [...buckets, { suffix: '_sum', labels, value: this.#sum }, { suffix: '_count', labels, value: count }];
   }
@@ -74,6 +104,12 @@ const separator = '\0';
 
 export class Metrics {
   readonly #collectors: Collector[] = [];
+  readonly #layout: Layout;
+
+  /** @param layout Default: that of Go's client library. */
+  constructor(layout: Layout = goLayout) {
+    this.#layout = layout;
+  }
 
   counter<const Names extends readonly string[] = []>(options: MetricOptions<Names>): Family<Tally, Names> {
     return this.#family('counter', options, () => new Tally());
@@ -94,7 +130,10 @@ export class Metrics {
   /** The response to a scrape. Rejects if a collector does. */
   async text(): Promise<string> {
     const collected = await Promise.all(this.#collectors.map(async (collect) => collect()));
-    return expositionOf(collected.flat());
+    return collected
+      .flat()
+      .map((metric) => expositionOf([metric]))
+      .join(this.#layout.metricSeparator);
   }
 
   #family<Series extends Tally | Distribution, Names extends readonly string[]>(
@@ -108,7 +147,12 @@ export class Metrics {
       const values = key.split(separator);
       return Object.fromEntries(names.map((label, i) => [label, values[i] ?? '']));
     };
-    this.collect(() => [{ name, help, type, samples: [...all].flatMap(([key, one]) => one.samples(labelsOf(key))) }]);
+    const servesUnused = this.#layout.servesUnusedSeries || type === 'gauge' || names.length === 0;
+    this.collect(() => {
+      const served = [...all].filter(([, series]) => servesUnused || !series.isUnused);
+      const samples = served.flatMap(([key, series]) => series.samples(labelsOf(key), this.#layout));
+      return [{ name, help, type, samples }];
+    });
     return {
       with(...values) {
         const key = values.join(separator);

@@ -40,7 +40,7 @@ const linux = [
 ];
 
 /** The metrics that this platform has, not yet read. */
-export function processReaders(): readonly ProcessMetric[] {
+function processReaders(): readonly ProcessMetric[] {
   return process.platform === 'linux' ? [...portable, ...linux] : portable;
 }
 

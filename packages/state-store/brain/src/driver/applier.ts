@@ -6,13 +6,13 @@
  * next configuration, and the state keeps it. All members decide alike, because they decide by entry and state alone.
  */
 import type { Clock } from '@flotilla/base';
+import type { Tally } from '@flotilla/base/metrics';
 import { type Entry, type Raft, decodeConfChange, encodeConfig } from '@flotilla/raft';
 import type { Applied } from '@flotilla/store';
 import type { RequestDurations } from '../metrics/request-durations.ts';
 import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 import type { Reconfiguration } from './reconfiguration.ts';
-import type { Tally } from '../metrics/tallied-counter.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /**

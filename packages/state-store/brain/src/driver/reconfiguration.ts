@@ -3,6 +3,7 @@
  * carried by one of raft's conf changes. It leaves this member once; the call is answered when it is applied here.
  */
 import { type Clock, type Randomness, markHandled } from '@flotilla/base';
+import type { Family, Tally } from '@flotilla/base/metrics';
 import {
   type ConfChange,
   ConfChangeFormatError,
@@ -31,7 +32,6 @@ import {
 import { RpcError, StatusCode } from '@flotilla/wire';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { PeerTransport } from '../transport/transport.ts';
-import type { Tally, TalliedCounter } from '../metrics/tallied-counter.ts';
 import type { Leadership } from './leadership.ts';
 import type { ReconfigurationRules } from './reconfiguration-rules.ts';
 
@@ -59,7 +59,7 @@ export interface ReconfigurationOptions {
 /** Counts the outcomes of promotions of learners while this member led. */
 export interface PromotionMetrics {
   readonly learnerPromotions: Tally;
-  readonly failedLearnerPromotions: TalliedCounter<'Reason'>;
+  readonly failedLearnerPromotions: Family<Tally, ['Reason']>;
 }
 
 /** A change of one member, and the entry that carries it. */
@@ -192,7 +192,7 @@ export class Reconfiguration {
 
   #countPromotion(rejected: StoreErrorCode | undefined): void {
     const { learnerPromotions, failedLearnerPromotions } = this.#options.metrics;
-    if (rejected) failedLearnerPromotions.tally({ Reason: textOf(rejected) }).add(1);
+    if (rejected) failedLearnerPromotions.with(textOf(rejected)).add(1);
     else learnerPromotions.add(1);
   }
 

@@ -1,6 +1,7 @@
 /** The endpoints that every port has over HTTP/1.1: health, version, metrics. */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { type Logger, messageOf } from '@flotilla/base';
+import { expositionType } from '@flotilla/base/metrics';
 import type { Member } from '../member/member.ts';
 import type { BrainMetrics, HealthMetrics } from '../metrics/metrics.ts';
 import { clusterVersion, serverVersion, storageVersion } from '../cluster/version.ts';
@@ -32,17 +33,14 @@ export interface RoutesOptions {
 }
 
 /** No metric name needs escaping, but Go's library names the escaping scheme anyway, so we do too. */
-const metricsContentType = ({ registry }: BrainMetrics): string => `${registry.contentType}; escaping=underscores`;
+const metricsContentType = `${expositionType}; escaping=underscores`;
 
 export function createRoutes({ member, metrics, logger }: RoutesOptions): RequestListener {
   const routes = new Map<string, Route>([
     ['/health', (url) => health(member, url, metrics.health)],
     ['/debug/vars', () => json(debugVars(member), '; charset=utf-8')],
     ['/version', () => json({ etcdserver: serverVersion, etcdcluster: clusterVersion, storage: storageVersion })],
-    [
-      metricsPath,
-      async () => ({ status: 200, contentType: metricsContentType(metrics), body: await metrics.registry.metrics() }),
-    ],
+    [metricsPath, async () => ({ status: 200, contentType: metricsContentType, body: await metrics.registry.text() })],
     ...checkRoutes('livez', livenessChecks(member), metrics.health),
     ...checkRoutes('readyz', readinessChecks(member), metrics.health, () => diskChecks(member)),
   ]);
@@ -118,8 +116,8 @@ function checkRoutes(
 ): readonly (readonly [string, Route])[] {
   const path = `/${type}`;
   const onResult = (name: string, isHealthy: boolean): void => {
-    metrics.lastResult.set({ type, name }, isHealthy ? 1 : 0);
-    metrics.results.inc({ type, name, status: isHealthy ? 'success' : 'error' });
+    metrics.lastResult.with(type, name).set(isHealthy ? 1 : 0);
+    metrics.results.with(type, name, isHealthy ? 'success' : 'error').add();
   };
   const run = async (chosen: readonly HealthCheck[], url: URL): Promise<Reply> => {
     const { healthy, report } = await runChecks(chosen, onResult);

@@ -1,5 +1,5 @@
 /** Metrics of a member's state. They are computed when they are read. */
-import { Counter, Gauge, type Registry } from '@flotilla/base/prom-client';
+import type { Metric } from '@flotilla/base/metrics';
 
 /** The values at the moment they are read. */
 export interface MemberGauges {
@@ -101,26 +101,10 @@ function underBothNames(operation: string, help: string): readonly Row[] {
   return [counter(`etcd_mvcc_${operation}_total`, help), counter(`etcd_debugging_mvcc_${operation}_total`, help)];
 }
 
-/** Puts all of them into a registry. */
-export function addGauges(registry: Registry, read: () => MemberGauges): void {
-  for (const [key, metrics] of Object.entries(rows)) {
-    for (const row of metrics) addReading(registry, row, () => Number(read()[key as keyof MemberGauges]));
-  }
-}
-
-function addReading(registry: Registry, [name, kind, help]: Row, read: () => number): void {
-  const registers = [registry];
-  if (kind === 'gauge') {
-    const metric: Gauge = new Gauge({ name, help, registers, collect: () => metric.set(read()) });
-    return;
-  }
-  const metric: Counter = new Counter({
-    name,
-    help,
-    registers,
-    collect() {
-      metric.reset();
-      metric.inc(read());
-    },
+/** Returns the metrics of one scrape. */
+export function memberMetrics(values: MemberGauges): readonly Metric[] {
+  return Object.entries(rows).flatMap(([key, metrics]) => {
+    const samples = [{ value: Number(values[key as keyof MemberGauges]) }];
+    return metrics.map(([name, type, help]) => ({ name, help, type, samples }));
   });
 }

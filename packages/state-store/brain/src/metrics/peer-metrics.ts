@@ -1,65 +1,78 @@
-/**
- * The other members as metrics, under etcd's names and labels: which are known, which are reachable, and how often a
- * connection was lost.
- */
-import { Gauge, type Registry } from '@flotilla/base/prom-client';
+/** The other members as metrics, under etcd's names and labels: the traffic, which are known and reachable, and lost connections. */
+import {
+  type Distribution,
+  type Family,
+  type Metric,
+  type Metrics,
+  type Tally,
+  exponentialBuckets,
+  gaugeOf,
+} from '@flotilla/base/metrics';
 import type { MembershipView } from '@flotilla/store';
 import { idText } from '../log/startup-errors.ts';
-import { TalliedCounter } from './tallied-counter.ts';
 import type { Disconnection } from '../transport/peer-link.ts';
 
-type Pair = 'Local' | 'Remote';
+export interface PeerMetrics {
+  readonly peerSentBytes: Family<Tally, ['To']>;
+  readonly peerReceivedBytes: Family<Tally, ['From']>;
+  readonly peerSendFailures: Family<Tally, ['To']>;
+  readonly peerRoundTripSeconds: Family<Distribution, ['To']>;
+  readonly peerConnections: PeerConnections;
+}
 
-const labelNames: readonly Pair[] = ['Local', 'Remote'];
+export function peerMetrics(registry: Metrics): PeerMetrics {
+  const counter = <Label extends string>(name: string, help: string, label: Label): Family<Tally, [Label]> =>
+    registry.counter<[Label]>({ name, help, labels: [label] });
+  return {
+    peerSentBytes: counter('etcd_network_peer_sent_bytes_total', 'Bytes sent to peers.', 'To'),
+    peerReceivedBytes: counter('etcd_network_peer_received_bytes_total', 'Bytes received from peers.', 'From'),
+    peerSendFailures: counter('etcd_network_peer_sent_failures_total', 'Send failures from peers.', 'To'),
+    peerRoundTripSeconds: registry.histogram({
+      name: 'etcd_network_peer_round_trip_time_seconds',
+      help: 'Round-trip time between peers.',
+      labels: ['To'],
+      buckets: exponentialBuckets({ start: 0.0001, factor: 2, count: 15 }),
+    }),
+    peerConnections: new PeerConnections(registry),
+  };
+}
 
 /** Counts connections between members. A member whose connection is gone stays listed, as 0. */
-export class PeerConnections {
-  readonly #active: Gauge<Pair>;
-  readonly #disconnected: TalliedCounter<Pair>;
+class PeerConnections {
+  readonly #active: Family<Tally, ['Local', 'Remote']>;
+  readonly #disconnected: Family<Tally, ['Local', 'Remote']>;
 
-  constructor(registry: Registry) {
-    const registers = [registry];
-    this.#active = new Gauge({
+  constructor(registry: Metrics) {
+    this.#active = registry.gauge({
       name: 'etcd_network_active_peers',
       help: 'Whether a peer is connected: 1 if it is, 0 otherwise.',
-      labelNames: [...labelNames],
-      registers,
+      labels: ['Local', 'Remote'],
     });
-    this.#disconnected = new TalliedCounter({
+    this.#disconnected = registry.counter({
       name: 'etcd_network_disconnected_peers_total',
       help: 'The total number of lost connections to a peer.',
-      labelNames,
-      registers,
+      labels: ['Local', 'Remote'],
     });
   }
 
   begun(self: bigint, peer: bigint): void {
-    this.#active.set(labels(self, peer), 1);
+    this.#active.with(idText(self), idText(peer)).set(1);
   }
 
   /** @param how `closed` by this member itself is not counted. */
   ended(self: bigint, peer: bigint, how: Disconnection): void {
-    this.#active.set(labels(self, peer), 0);
-    if (how === 'lost') this.#disconnected.tally(labels(self, peer)).add(1);
+    this.#active.with(idText(self), idText(peer)).set(0);
+    if (how === 'lost') this.#disconnected.with(idText(self), idText(peer)).add();
   }
 }
 
-/** Reports all members, this one included; a removed one is 0. Computed when it is scraped. */
-export function addKnownPeers(registry: Registry, self: bigint, read: () => MembershipView): void {
-  const known: Gauge<Pair> = new Gauge({
-    name: 'etcd_network_known_peers',
-    help: 'Whether a peer is a member: 1 while it is, 0 once it was removed.',
-    labelNames: [...labelNames],
-    registers: [registry],
-    collect() {
-      known.reset();
-      const { members, removed } = read();
-      for (const id of members.keys()) known.set(labels(self, id), 1);
-      for (const id of removed) known.set(labels(self, id), 0);
-    },
-  });
-}
-
-function labels(self: bigint, peer: bigint): Record<Pair, string> {
-  return { Local: idText(self), Remote: idText(peer) };
+/** Reports all members, this one included; a removed one is 0. */
+export function knownPeersMetric(self: bigint, { members, removed }: MembershipView): Metric {
+  const values = new Map([...members.keys()].map((id) => [id, 1]));
+  for (const id of removed) values.set(id, 0);
+  return gaugeOf(
+    'etcd_network_known_peers',
+    'Whether a peer is a member: 1 while it is, 0 once it was removed.',
+    [...values].map(([id, value]) => ({ labels: { Local: idText(self), Remote: idText(id) }, value })),
+  );
 }

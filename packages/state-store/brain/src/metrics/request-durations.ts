@@ -1,7 +1,6 @@
 /** How long requests take, under the names and labels of etcd. */
-import type { Registry } from '@flotilla/base/prom-client';
+import { type Distribution, type Family, type Metrics, exponentialBuckets } from '@flotilla/base/metrics';
 import type { EntryType } from '@flotilla/store';
-import { CountedHistogram, type Observer } from './counted-histogram.ts';
 
 /** The type of an entry of the log, or of a read without one. */
 export type RequestType = EntryType | 'range' | 'readOnlyTxn';
@@ -18,39 +17,36 @@ export interface Duration {
   readonly ms: number;
 }
 
-/** Durations of requests by their type and whether they succeeded. */
-export class RequestDurations {
-  readonly #histogram: CountedHistogram<string>;
-  readonly #labels: Readonly<Record<string, string>>;
-  readonly #typeLabel: string;
-  readonly #observers = { true: new Map<RequestType, Observer>(), false: new Map<RequestType, Observer>() };
+type FindSeries = (labels: { readonly type: string; readonly success: string }) => Distribution;
 
-  /** @param labels those that are always the same */
-  constructor(histogram: CountedHistogram<string>, typeLabel: string, labels: Readonly<Record<string, string>> = {}) {
-    this.#histogram = histogram;
-    this.#typeLabel = typeLabel;
-    this.#labels = labels;
+/** Durations of requests by their type and whether they succeeded. The series are kept, because every request needs one. */
+export class RequestDurations {
+  readonly #findSeries: FindSeries;
+  readonly #series = { true: new Map<RequestType, Distribution>(), false: new Map<RequestType, Distribution>() };
+
+  constructor(findSeries: FindSeries) {
+    this.#findSeries = findSeries;
   }
 
   add(type: RequestType, { success, ms }: Duration): void {
-    const observers = this.#observers[success ? 'true' : 'false'];
-    let observer = observers.get(type);
-    if (!observer) {
-      observer = this.#histogram.series({ ...this.#labels, [this.#typeLabel]: nameOf(type), success: String(success) });
-      observers.set(type, observer);
+    const byType = this.#series[success ? 'true' : 'false'];
+    let series = byType.get(type);
+    if (!series) {
+      series = this.#findSeries({ type: nameOf(type), success: String(success) });
+      byType.set(type, series);
     }
-    observer.observe(ms / 1000);
+    series.observe(ms / 1000);
   }
 }
 
 /** Durations of requests that have one type, and no label for it. */
 export class RangeDurations {
-  readonly #succeeded: Observer;
-  readonly #failed: Observer;
+  readonly #succeeded: Distribution;
+  readonly #failed: Distribution;
 
-  constructor(histogram: CountedHistogram<'success'>) {
-    this.#succeeded = histogram.series({ success: 'true' });
-    this.#failed = histogram.series({ success: 'false' });
+  constructor(histogram: Family<Distribution, ['success']>) {
+    this.#succeeded = histogram.with('true');
+    this.#failed = histogram.with('false');
   }
 
   add({ success, ms }: Duration): void {
@@ -67,31 +63,29 @@ export interface RequestMetrics {
   readonly ranges: RangeDurations;
 }
 
-const doubling = (from: number, length: number): number[] => Array.from({ length }, (_, i) => from * 2 ** i);
-
-export function requestMetrics(registry: Registry): RequestMetrics {
-  const answered = new CountedHistogram<string>({
+export function requestMetrics(registry: Metrics): RequestMetrics {
+  const answered = registry.histogram({
     name: 'etcd_server_request_duration_seconds',
     help: 'The latency distribution of requests, from receipt to response.',
-    buckets: doubling(0.001, 14),
-    registry,
+    buckets: exponentialBuckets({ start: 0.001, factor: 2, count: 14 }),
+    labels: ['type', 'success'],
   });
-  const applied = new CountedHistogram<string>({
+  const applied = registry.histogram({
     name: 'etcd_server_apply_duration_seconds',
     help: 'The latency distribution of applying log entries.',
-    buckets: doubling(0.0001, 20),
-    registry,
+    buckets: exponentialBuckets({ start: 0.0001, factor: 2, count: 20 }),
+    labels: ['version', 'op', 'success'],
   });
-  const ranges = new CountedHistogram<'success'>({
+  const ranges = registry.histogram({
     name: 'etcd_server_range_duration_seconds',
     help: 'The latency distribution of range reads.',
-    buckets: doubling(0.0001, 20),
-    registry,
+    buckets: exponentialBuckets({ start: 0.0001, factor: 2, count: 20 }),
+    labels: ['success'],
   });
   return {
     ranges: new RangeDurations(ranges),
-    answered: new RequestDurations(answered, 'type'),
-    applied: new RequestDurations(applied, 'op', { version: 'v3' }),
+    answered: new RequestDurations(({ type, success }) => answered.with(type, success)),
+    applied: new RequestDurations(({ type, success }) => applied.with('v3', type, success)),
   };
 }
 

@@ -1,7 +1,7 @@
 /** Counts the calls of a method, and times them where that was asked for, under the names that every gRPC server uses. */
+import type { Tally } from '@flotilla/base/metrics';
 import { type CallObserver, type Method, StatusCode } from '@flotilla/wire';
 import type { BrainMetrics } from '../metrics/metrics.ts';
-import type { Tally } from '../metrics/tallied-counter.ts';
 import { clientVersionKey } from './client-version.ts';
 
 /** A client version beyond this number of versions is counted as unknown. */
@@ -17,26 +17,26 @@ const codeNames: ReadonlyMap<StatusCode, string> = new Map([
 ]);
 
 export function countCalls(method: Method, metrics: BrainMetrics): CallObserver {
-  const [, grpc_service = '', grpc_method = ''] = method.path.split('/');
-  const labels = { grpc_type: grpcTypes[method.kind], grpc_service, grpc_method };
-  const started = metrics.grpcStarted.tally(labels);
-  const handled = (grpc_code: string): Tally => metrics.grpcHandled.tally({ ...labels, grpc_code });
+  const [, service = '', name = ''] = method.path.split('/');
+  const labels = [grpcTypes[method.kind], service, name] as const;
+  const started = metrics.grpcStarted.with(...labels);
+  const handled = (code: string): Tally => metrics.grpcHandled.with(...labels, code);
   const ok = handled('OK');
-  const { grpcHandlingSeconds } = metrics;
-  const received = metrics.grpcReceived.tally(labels);
-  const sent = metrics.grpcSent.tally(labels);
+  const handlingSeconds = metrics.grpcHandlingSeconds?.with(...labels);
+  const received = metrics.grpcReceived.with(...labels);
+  const sent = metrics.grpcSent.with(...labels);
   const versions = clientVersions(method, metrics);
   return {
     started(context) {
       started.add(1);
       if (method.kind !== 'bidi') received.add(1);
       versions.count(context.metadata(clientVersionKey));
-      return grpcHandlingSeconds && performance.now();
+      return handlingSeconds && performance.now();
     },
     received: () => received.add(1),
     sent: (count) => sent.add(count),
     ended(status, startedMs) {
-      if (startedMs !== undefined) grpcHandlingSeconds?.observe(labels, (performance.now() - startedMs) / 1000);
+      if (startedMs !== undefined) handlingSeconds?.observe((performance.now() - startedMs) / 1000);
       if (status !== StatusCode.OK) return handled(codeNames.get(status) ?? 'Unknown').add(1);
       ok.add(1);
       if (method.kind === 'unary') sent.add(1);
@@ -52,7 +52,7 @@ interface ClientVersions {
 function clientVersions({ kind }: Method, { clientRequests }: BrainMetrics): ClientVersions {
   const type = kind === 'unary' ? 'unary' : 'stream';
   const known = new Map<string, Tally>();
-  const tallyOf = (client_api_version: string): Tally => clientRequests.tally({ type, client_api_version });
+  const tallyOf = (version: string): Tally => clientRequests.with(type, version);
   return {
     count(version = 'unknown') {
       let tally = known.get(version);

@@ -1,5 +1,5 @@
 /** `etcdserverpb.Maintenance`: what operators ask of one member, and the alarms of all. */
-import type { Histogram } from '@flotilla/base/prom-client';
+import type { Distribution } from '@flotilla/base/metrics';
 import { type Alarm, toRpcError } from '@flotilla/store';
 import {
   type Handlers,
@@ -105,10 +105,10 @@ function toMessage({ memberId, type }: Alarm): AlarmMember {
   return { memberID: fromUnsignedId(memberId), alarm: type };
 }
 
-async function timed<T>(seconds: Histogram, work: () => Promise<T>): Promise<T> {
-  const end = seconds.startTimer();
+async function timed<T>(seconds: Distribution, work: () => Promise<T>): Promise<T> {
+  const startedMs = performance.now();
   const result = await work();
-  end();
+  seconds.observe((performance.now() - startedMs) / 1000);
   return result;
 }
 
