@@ -2,6 +2,9 @@
  * The watchers that have something to send, in order of arrival. A write to a socket is expensive whatever its size,
  * and one change may go to thousands of sockets. So each turn of the event loop wakes only some of the watchers.
  * Requests are served in between, and their changes join the batches of the watchers that still wait.
+ *
+ * The servers of a process share this queue on purpose: it divides the turns of their one event loop, and reads no clock. It holds
+ * at most one entry for each watcher, each wait for bookmarks and `shared-frames.ts`. Events stay in the watchers' own bounded queues.
  */
 import { atTurnEnd } from '@flotilla/base';
 

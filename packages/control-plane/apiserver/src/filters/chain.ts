@@ -1,7 +1,11 @@
 /**
  * The filter chain that every request passes, over REST and gRPC alike, in kube-apiserver's order:
  *
- *     authentication → audit → impersonation → priority and fairness → authorization → (handler) → metrics
+ *     [handshake pacing] → [lockstep] → authentication → audit → impersonation →
+ *     [heartbeat batching] → [priority and fairness] → [node pacing] → authorization → (handler) → metrics
+ *
+ * The steps in brackets can make a request wait, and belong to the server's `FlowControl`. kube-apiserver has only priority and
+ * fairness. Handshake pacing applies to a new connection, and the lockstep to REST; both come before this file's code.
  *
  * A *call* is one HTTP request or one gRPC call. It carries one API request, or a batch of them (such as `CreateMany`).
  * Authentication, impersonation and the seat belong to the call; audit, authorization and metrics to each request.
@@ -17,8 +21,7 @@ import type { Credentials } from '../authentication/credentials.ts';
 import { authorize } from '../authorization/authorize.ts';
 import type { Authorizer } from '../authorization/authorizer.ts';
 import type { FlowControl } from '../flow-control/flow-control.ts';
-import { gatherHeartbeats, isHeartbeat } from '../flow-control/heartbeats.ts';
-import { paceNodeRequest } from '../flow-control/pacing.ts';
+import { isHeartbeat } from '../flow-control/heartbeats.ts';
 import type { Seat } from '../flow-control/seat.ts';
 import type { RequestInfo } from '../request/attributes.ts';
 import { type Requester, type User, nodeNameOf } from '../request/user.ts';
@@ -164,15 +167,16 @@ export class FilteredRequest<Info extends RequestInfo> {
 
   async #runUntilSeated(): Promise<Authorized<Info>> {
     const call = this.#call;
+    const { flow } = call.filters;
     const caller = (this.#caller = call.certifiedCaller ?? (await call.authenticate()));
     const info = (this.#info = this.#resolver.resolve());
     const { audited } = this;
     const user = call.head.impersonation ? await call.impersonate(caller) : caller;
     const impersonator = user === caller ? undefined : caller;
     if (impersonator) audited?.impersonated(user);
-    if (isHeartbeat(info.attributes)) await gatherHeartbeats();
+    if (isHeartbeat(info.attributes)) await flow.heartbeats.gather();
     if (!info.isLongRunning && info.width > 0 && !call.seat) await call.takeSeat(user, info);
-    if (nodeNameOf(user) !== undefined) await paceNodeRequest();
+    if (nodeNameOf(user) !== undefined) await flow.pacer.paceNodeRequest();
     return { user, impersonator, info, audited };
   }
 

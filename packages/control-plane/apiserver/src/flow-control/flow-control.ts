@@ -11,10 +11,12 @@ import type { Clock } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import type { Attributes } from '../request/attributes.ts';
 import { type User, limitedName } from '../request/user.ts';
-import { type Classify, type Flow, classifier } from './classify.ts';
-import { defaultLevels, defaultSchemas, isMandatory } from './defaults.ts';
+import type { Flow } from './classify.ts';
+import { HeartbeatBatcher } from './heartbeats.ts';
+import { type LevelSet, createLevelSet } from './level-set.ts';
 import { type RejectionReason, flowMetrics } from './metrics.ts';
-import { PriorityLevel } from './priority-level.ts';
+import { TurnPacer } from './pacing.ts';
+import type { PriorityLevel } from './priority-level.ts';
 import { type Seat, tooMany } from './seat.ts';
 import type { Queue, Waiting } from './waiting-line.ts';
 
@@ -26,7 +28,10 @@ export interface FlowRequest {
   readonly width: number;
 }
 
+/** Everything that makes the requests of one server wait. Two servers of a process share none of it. */
 export interface FlowControl {
+  readonly heartbeats: HeartbeatBatcher;
+  readonly pacer: TurnPacer;
   /** Waits for a seat if there is none. @throws ApiError TooManyRequests. */
   enter(request: FlowRequest, signal: AbortSignal): Seat | Promise<Seat>;
   /** Applies a new configuration. Running and waiting requests keep their places. */
@@ -51,49 +56,9 @@ const expectedMs = 5;
 
 export function createFlowControl(options: FlowControlOptions): FlowControl {
   const { seats, maxWaitMs, clock } = options;
-  const levels = new Map<string, PriorityLevel>();
-  let classify: Classify = () => undefined;
+  const { levels, classify, configure, fits, letIn } = createLevelSet(seats);
   const inFlight = { reading: 0, mutating: 0 };
   const metrics = flowMetrics(options.metrics ?? new Metrics(), { levels, inFlight });
-
-  const configure: FlowControl['configure'] = (configurations, schemas) => {
-    const known = new Map(configurations.map((one) => [one.metadata.name, one]));
-    for (const one of defaultLevels)
-      if (isMandatory(one) && !known.has(one.metadata.name)) known.set(one.metadata.name, one);
-    for (const [name, configuration] of known) {
-      const level = levels.get(name);
-      if (level) level.configure(configuration);
-      else levels.set(name, new PriorityLevel(configuration));
-    }
-    // A removed level stays until its last request has ended.
-    for (const [name, level] of levels) if (!known.has(name) && level.isIdle) levels.delete(name);
-    const shares = [...levels.values()].reduce((sum, level) => sum + level.shares, 0);
-    for (const level of levels.values()) level.allocate({ seats, shares });
-    const usable = schemas.filter(({ spec }) => known.has(spec.priorityLevelConfiguration.name));
-    const names = new Set(usable.map(({ metadata }) => metadata.name));
-    classify = classifier([
-      ...usable,
-      ...defaultSchemas.filter((one) => isMandatory(one) && !names.has(one.metadata.name)),
-    ]);
-  };
-
-  const fits = (level: PriorityLevel, width: number): boolean => {
-    const wanted = level.taken + width;
-    if (wanted <= level.guaranteed || (level.taken === 0 && level.nominal > 0)) return true;
-    if (wanted > level.most) return false;
-    let others = 0;
-    for (const other of levels.values()) {
-      if (other !== level && !other.isExempt) others += Math.max(other.taken, other.guaranteed);
-    }
-    return others + wanted <= seats;
-  };
-
-  /** Whether a user may take more seats of a level: one user gets only a part of them, but always one request. */
-  const mayHave = (level: PriorityLevel, { schema }: Flow, user: User, width: number): boolean => {
-    if (schema.spec.distinguisherMethod?.type !== 'ByUser') return true;
-    const own = level.takenBy.get(limitedName(user.name)) ?? 0;
-    return own === 0 || own + width <= Math.max(1, Math.floor(level.nominal * userShare));
-  };
 
   const seatIn = (level: PriorityLevel, flow: Flow, request: FlowRequest, queue?: Queue): Seat => {
     const { user, isMutating, width } = request;
@@ -129,55 +94,16 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
     };
   };
 
-  const letIn = (): void => {
-    for (const level of levels.values()) {
-      while (
-        level.line.length > 0 &&
-        level.line.beginNext((request) => fits(level, request.width) && request.mayBegin())
-      );
-    }
-  };
-
   const rejection = ({ schema }: Flow, reason: RejectionReason): Error => {
     metrics.rejected.with(schema.metadata.name, schema.spec.priorityLevelConfiguration.name, reason).add();
     return tooMany();
   };
 
-  const wait = (level: PriorityLevel, flow: Flow, request: FlowRequest, signal: AbortSignal): Promise<Seat> =>
-    new Promise((resolve, reject) => {
-      const waiting: Waiting = {
-        flow: `${flow.schema.metadata.name} ${flow.distinguisher}`,
-        width: request.width,
-        mayBegin: () => mayHave(level, flow, request.user, request.width),
-        begin(queue) {
-          end();
-          resolve(seatIn(level, flow, request, queue));
-        },
-      };
-      const giveUp = (reason: RejectionReason): void => {
-        leave?.();
-        end();
-        reject(rejection(flow, reason));
-      };
-      const cancel = (): void => giveUp('cancelled');
-      const timer = clock.after(maxWaitMs, () => giveUp('time-out'));
-      const queued = metrics.queued.with(flow.schema.metadata.name, level.name);
-      queued.add();
-      const end = (): void => {
-        timer.cancel();
-        queued.add(-1);
-        signal.removeEventListener('abort', cancel);
-      };
-      const leave = level.line.join(waiting);
-      if (!leave) giveUp(level.line.limits.queueLengthLimit === 0 ? 'concurrency-limit' : 'queue-full');
-      else if (signal.aborted) cancel();
-      else signal.addEventListener('abort', cancel, { once: true });
-      // The others may wait only because their users have their share, and may not free a seat for a long time.
-      if (leave && waiting.mayBegin() && fits(level, request.width)) letIn();
-    });
+  const seating = { clock, maxWaitMs, metrics, fits, letIn, seatIn, rejection };
 
-  configure(defaultLevels, defaultSchemas);
   return {
+    heartbeats: new HeartbeatBatcher(clock),
+    pacer: new TurnPacer(clock),
     enter(request, signal) {
       const flow = classify(request.user, request.attributes);
       const level = flow && levels.get(flow.schema.spec.priorityLevelConfiguration.name);
@@ -193,7 +119,7 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
       const width = Math.min(request.width, Math.max(1, level.nominal));
       const sized = width === request.width ? request : { ...request, width };
       const isFree = level.line.length === 0 && fits(level, width) && mayHave(level, flow, request.user, width);
-      return isFree ? seatIn(level, flow, sized) : wait(level, flow, sized, signal);
+      return isFree ? seatIn(level, flow, sized) : waitForSeat(seating, level, flow, sized, signal);
     },
     configure(configurations, schemas) {
       configure(configurations, schemas);
@@ -203,6 +129,62 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
       return levels.values();
     },
   };
+}
+
+/** The parts of a server's flow control that a waiting request needs. */
+interface Seating extends Pick<FlowControlOptions, 'clock' | 'maxWaitMs'>, Pick<LevelSet, 'fits' | 'letIn'> {
+  readonly metrics: ReturnType<typeof flowMetrics>;
+  seatIn(level: PriorityLevel, flow: Flow, request: FlowRequest, queue?: Queue): Seat;
+  rejection(flow: Flow, reason: RejectionReason): Error;
+}
+
+/** Queues a request at its level. @throws ApiError TooManyRequests if the queue is full, the wait too long or the client gone. */
+function waitForSeat(
+  seating: Seating,
+  level: PriorityLevel,
+  flow: Flow,
+  request: FlowRequest,
+  signal: AbortSignal,
+): Promise<Seat> {
+  const { clock, maxWaitMs, metrics, fits, letIn, seatIn, rejection } = seating;
+  return new Promise((resolve, reject) => {
+    const waiting: Waiting = {
+      flow: `${flow.schema.metadata.name} ${flow.distinguisher}`,
+      width: request.width,
+      mayBegin: () => mayHave(level, flow, request.user, request.width),
+      begin(queue) {
+        end();
+        resolve(seatIn(level, flow, request, queue));
+      },
+    };
+    const giveUp = (reason: RejectionReason): void => {
+      leave?.();
+      end();
+      reject(rejection(flow, reason));
+    };
+    const cancel = (): void => giveUp('cancelled');
+    const timer = clock.after(maxWaitMs, () => giveUp('time-out'));
+    const queued = metrics.queued.with(flow.schema.metadata.name, level.name);
+    queued.add();
+    const end = (): void => {
+      timer.cancel();
+      queued.add(-1);
+      signal.removeEventListener('abort', cancel);
+    };
+    const leave = level.line.join(waiting);
+    if (!leave) giveUp(level.line.limits.queueLengthLimit === 0 ? 'concurrency-limit' : 'queue-full');
+    else if (signal.aborted) cancel();
+    else signal.addEventListener('abort', cancel, { once: true });
+    // The others may wait only because their users have their share, and may not free a seat for a long time.
+    if (leave && waiting.mayBegin() && fits(level, request.width)) letIn();
+  });
+}
+
+/** Whether a user may take more seats of a level: one user gets only a part of them, but always one request. */
+function mayHave(level: PriorityLevel, { schema }: Flow, user: User, width: number): boolean {
+  if (schema.spec.distinguisherMethod?.type !== 'ByUser') return true;
+  const own = level.takenBy.get(limitedName(user.name)) ?? 0;
+  return own === 0 || own + width <= Math.max(1, Math.floor(level.nominal * userShare));
 }
 
 /** A user whose answers stay unread gets only half of the level's bytes, if the flows are distinguished by user. */

@@ -12,7 +12,6 @@ import {
   type RequestResolver,
 } from '../filters/chain.ts';
 import { isImpersonationHeader } from '../filters/impersonation.ts';
-import { inLockstep } from '../flow-control/pacing.ts';
 import { readBody } from '../http/body.ts';
 import type { Answer, Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import { failureFormat } from '../http/negotiate.ts';
@@ -77,7 +76,7 @@ async function serve(options: ListenerOptions, { request, response, running }: S
   let answer: Answer | StreamAnswer;
   let failure: Status | undefined;
   try {
-    await inLockstep();
+    await options.filters.flow.pacer.inLockstep();
     answer = await handle(options, await filtered.run(), { request, response, controller });
     if ('body' in answer) call.seat?.hold(ownBytes(answer.body));
   } catch (error) {

@@ -18,7 +18,7 @@ import {
   listenForUpgrades,
   oneHandshake,
 } from '@flotilla/wire';
-import { paceHandshakes } from '../flow-control/pacing.ts';
+import type { TurnPacer } from '../flow-control/pacing.ts';
 import { connectionsTakenOver } from '../http/upgrade.ts';
 import { streamsOverWebSockets } from './websocket.ts';
 
@@ -39,6 +39,8 @@ export interface SecurePortOptions {
   readonly isAggregated: (path: string) => boolean;
   /** Serves HTTP/2 connections, both REST and gRPC. */
   readonly http2: RpcServer;
+  /** Decides when each TLS handshake begins. */
+  readonly pacer: TurnPacer;
   readonly logger: Logger;
 }
 
@@ -76,7 +78,7 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
     },
     options.listener,
   );
-  paceHandshakes(server);
+  options.pacer.paceHandshakes(server);
   const connections = limitConnections(server, { name: 'API server', logger: options.logger });
   // Node's own listener assumes HTTP/1.1, so it gets only the connections that did not negotiate h2.
   const http1 = server.listeners('secureConnection') as ((this: HttpServer, socket: TLSSocket) => void)[];

@@ -90,6 +90,7 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
       access.nodeKeys?.onConnection(socket);
     },
     listener: rest,
+    pacer: core.flow.pacer,
     http2: grpcServer(core, pipeline, rest),
     isAggregated: (path) => aggregatedPath(aggregation, path) !== undefined,
     logger,

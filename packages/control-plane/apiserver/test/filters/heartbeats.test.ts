@@ -1,13 +1,52 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import { createManualClock } from '@flotilla/base';
 import t from 'tap';
-import { gatherHeartbeats } from '../../dist/flow-control/heartbeats.js';
+import { createFlowControl } from '../../dist/flow-control/flow-control.js';
+
+function startServer() {
+  const clock = createManualClock();
+  const { heartbeats } = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock });
+  let waiting = 0;
+  return {
+    /** Returns how many of the renewals begin at once. */
+    renew(count: number): number {
+      const waits = Array.from({ length: count }, () => heartbeats.gather()).filter((wait) => wait !== undefined);
+      waiting += waits.length;
+      for (const wait of waits) void wait.then(() => waiting--);
+      return count - waits.length;
+    },
+    /** Advances the clock, and returns how many renewals still wait. */
+    async waitingAfter(ms: number): Promise<number> {
+      await clock.advance(ms);
+      await turn();
+      return waiting;
+    },
+  };
+}
 
 t.test('a few renewals begin at once, and many wait for each other until the load is over', async (t) => {
-  const waits = Array.from({ length: 20 }, gatherHeartbeats);
-  t.equal(waits.filter((wait) => !wait).length, 5);
-  t.equal(new Set(waits.filter((wait) => wait !== undefined)).size, 1);
-  await waits.at(-1);
-  const next = gatherHeartbeats();
-  t.ok(next, 'the period after a busy one gathers from its start');
-  await next;
-  t.equal(gatherHeartbeats(), undefined);
+  const server = startServer();
+  t.equal(server.renew(20), 5);
+  t.equal(await server.waitingAfter(99), 15);
+  t.equal(await server.waitingAfter(1), 0);
+  t.equal(server.renew(5), 0, 'the period after a busy one gathers from its start');
+  t.equal(await server.waitingAfter(100), 0);
+  t.equal(server.renew(1), 1);
+});
+
+t.test('at most 1,000 renewals wait, and further ones begin at once', async (t) => {
+  const server = startServer();
+  t.equal(server.renew(1005), 5);
+  t.equal(server.renew(3), 3);
+  t.equal(await server.waitingAfter(0), 1000);
+  t.equal(await server.waitingAfter(100), 0);
+  t.equal(server.renew(1001), 1, 'the next period has room again');
+});
+
+t.test('two servers of a process gather their renewals separately, each on its own clock', async (t) => {
+  const [busy, quiet] = [startServer(), startServer()];
+  busy.renew(20);
+  t.equal(quiet.renew(5), 5);
+  await quiet.waitingAfter(100);
+  t.equal(await busy.waitingAfter(0), 15);
 });

@@ -2,18 +2,37 @@
 import { createServer } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
+import { createManualClock } from '@flotilla/base';
 import t from 'tap';
-import { inLockstep, paceHandshakes, paceNodeRequest } from '../../dist/flow-control/pacing.js';
+import { createFlowControl } from '../../dist/flow-control/flow-control.js';
+import { TurnPacer } from '../../dist/flow-control/pacing.js';
 
-t.test('one handshake begins per turn, kinds of clients take turns, and one that has left gets none', async (t) => {
+const newPacer = (clock = createManualClock()): TurnPacer =>
+  createFlowControl({ seats: 600, maxWaitMs: 15_000, clock }).pacer;
+
+/** A listener behind a pacer. `begun` lists the ClientHellos whose handshakes have begun. */
+function listenWith(pacer: TurnPacer) {
   const begun: string[] = [];
   const server = createServer((socket) => begun.push(String(socket.read())));
-  paceHandshakes(server);
-  for (const hello of ['node-1', 'node-2', 'node-3', 'node-4', 'kubectl']) {
+  pacer.paceHandshakes(server);
+  const connect = (hello: string): PassThrough => {
     const socket = new PassThrough();
     socket.write(hello);
-    if (hello === 'node-3') socket.end();
     server.emit('connection', socket);
+    return socket;
+  };
+  return { begun, connect };
+}
+
+async function turns(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await turn();
+}
+
+t.test('one handshake begins per turn, kinds of clients take turns, and one that has left gets none', async (t) => {
+  const { begun, connect } = listenWith(newPacer());
+  for (const hello of ['node-1', 'node-2', 'node-3', 'node-4', 'kubectl']) {
+    const socket = connect(hello);
+    if (hello === 'node-3') socket.end();
   }
   const counts = new Set([0]);
   for (; !begun.includes('node-1'); await turn()) counts.add(begun.length);
@@ -22,9 +41,10 @@ t.test('one handshake begins per turn, kinds of clients take turns, and one that
 });
 
 t.test('the requests of one turn take each step together', async (t) => {
+  const pacer = newPacer();
   const steps: string[] = [];
   const serve = async (name: string): Promise<void> => {
-    await inLockstep();
+    await pacer.inLockstep();
     for (const step of [1, 2]) await Promise.resolve(steps.push(`${name}${step}`));
   };
   await Promise.all(['a', 'b'].map((name) => turn().then(() => serve(name))));
@@ -32,9 +52,71 @@ t.test('the requests of one turn take each step together', async (t) => {
 });
 
 t.test('a wave of requests from nodes is spread over many turns', async (t) => {
+  const pacer = newPacer();
   let begun = 0;
-  const wave = Array.from({ length: 100 }, () => paceNodeRequest().then(() => begun++));
+  const wave = Array.from({ length: 100 }, () => pacer.paceNodeRequest().then(() => begun++));
   await turn();
   t.equal(begun, 8);
   t.strictSame(await Promise.all(wave), [...wave.keys()]);
 });
+
+t.test('at most 20,000 requests of nodes wait: beyond that the oldest begin early, and none is lost', async (t) => {
+  const pacer = newPacer();
+  const begun: number[] = [];
+  const send = (id: number): Promise<number> => pacer.paceNodeRequest().then(() => begun.push(id));
+  const wave = Array.from({ length: 20_000 }, (_, id) => send(id));
+  await Promise.resolve();
+  t.equal(begun.length, 0);
+  wave.push(send(20_000));
+  await Promise.resolve();
+  t.equal(begun[0], 0, 'the oldest has begun before the end of the turn');
+  await Promise.all(wave);
+  t.equal(begun.length, 20_001);
+  t.ok(
+    begun.every((id, index) => id === index),
+    'all begin in the order of arrival',
+  );
+});
+
+t.test('when too many handshakes wait, the oldest connections of the most frequent kind are closed', async (t) => {
+  const { begun, connect } = listenWith(new TurnPacer(createManualClock(), { maxRequests: 100, maxHandshakes: 3 }));
+  const sockets = ['kubectl', 'node-1', 'node-2', 'node-3', 'node-4'].map(connect);
+  await turns(6);
+  t.strictSame(
+    sockets.map(({ destroyed }) => destroyed),
+    [false, true, true, false, false],
+  );
+  t.strictSame(begun, ['kubectl', 'node-4', 'node-3']);
+  ['node-5', 'node-6', 'node-7'].forEach(connect);
+  await turns(6);
+  t.strictSame(begun.slice(3), ['node-7', 'node-6', 'node-5'], 'the queue has its whole room again');
+});
+
+t.test("a connection that sends no ClientHello is closed after 30 s on the server's clock", async (t) => {
+  const clock = createManualClock();
+  const { connect } = listenWith(newPacer(clock));
+  const [silent, greeting] = [connect(''), connect('kubectl')];
+  await turns(3);
+  await clock.advance(29_999);
+  t.equal(silent.destroyed, false);
+  await clock.advance(1);
+  t.strictSame([silent.destroyed, greeting.destroyed], [true, false]);
+});
+
+t.test(
+  'a wave at one server does not delay the requests and handshakes of another server in the process',
+  async (t) => {
+    const [busy, quiet] = [newPacer(), newPacer()];
+    const wave = Array.from({ length: 100 }, () => busy.paceNodeRequest());
+    let hasBegun = false;
+    void quiet.paceNodeRequest().then(() => (hasBegun = true));
+    await turn();
+    t.equal(hasBegun, true);
+    const [first, second] = [listenWith(busy), listenWith(quiet)];
+    second.connect('node-0');
+    ['node-1', 'node-2', 'node-3'].forEach(first.connect);
+    while (second.begun.length === 0) await turn();
+    t.strictSame([first.begun, second.begun], [['node-3'], ['node-0']]);
+    await Promise.all(wave);
+  },
+);
