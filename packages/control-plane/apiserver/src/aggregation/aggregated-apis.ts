@@ -4,17 +4,12 @@
  */
 import {
   type APIService,
-  type APIServiceCondition,
-  type Kind,
   apiServices,
   availabilityOf,
   deepEqual,
   endpointSlices,
-  isConflict,
-  isReason,
   localAvailability,
   services,
-  timestamp,
 } from '@flotilla/api';
 import {
   type Clock,
@@ -28,8 +23,8 @@ import {
 } from '@flotilla/base';
 import { type Metrics, gaugeOf } from '@flotilla/base/metrics';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
+import { type WriteAvailability, availabilityWriter } from './availability-writer.ts';
 import type { PublishedElsewhere } from './merged-openapi-v2.ts';
-import { patchOf } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import { type AggregatedVersion, type ApiView, emptyView } from './api-view.ts';
@@ -83,8 +78,7 @@ const publishedMs = 30_000;
 const nothing: readonly PublishedElsewhere[] = [];
 
 export function createAggregatedApis(options: AggregationOptions): AggregatedApis {
-  const { registry, storeWatch, network, tasks, clock, randomness, logger, metrics } = options;
-  const { reader } = network;
+  const { storeWatch, network, tasks, clock, logger, metrics } = options;
   const followed = new Map<string, Followed>();
   let view = emptyView;
   let announce = (): void => undefined;
@@ -92,11 +86,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     announce = resolve;
   });
 
-  const outages = metrics.counter({
-    name: 'aggregator_unavailable_apiservice_total',
-    help: 'How often an APIService became unavailable, by reason.',
-    labels: ['name', 'reason'],
-  });
+  const writeAvailability = availabilityWriter(options);
   metrics.collect(() => {
     const samples = [...view.priorities.keys()].map((name) => {
       const one = followed.get(name);
@@ -114,6 +104,8 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     if (!isSame) view = next;
   };
 
+  const examiner = { ...options, writeAvailability, onVersionChanged: () => show(view.priorities) };
+
   const take = (all: readonly APIService[], context: WriteContext): void => {
     const remote = new Map(all.filter(({ spec }) => spec.service).map((api) => [api.metadata.name, api]));
     for (const [name, { api, end, access }] of followed) {
@@ -127,14 +119,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
       if (known) known.api = api;
       else begin(api, context);
     }
-    show(
-      new Map(
-        all.map(({ metadata, spec }) => [
-          metadata.name,
-          { group: spec.groupPriorityMinimum, version: spec.versionPriority },
-        ]),
-      ),
-    );
+    show(listPriorities(all));
   };
 
   const begin = (api: APIService, context: WriteContext): void => {
@@ -147,102 +132,16 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     };
     followed.set(api.metadata.name, one);
     const signal = AbortSignal.any([context.signal, one.end.signal]);
-    tasks.run(`availability check of ${api.metadata.name}`, () => follow(one, { ...context, signal }));
+    tasks.run(`availability check of ${api.metadata.name}`, () => follow(examiner, one, { ...context, signal }));
   };
 
-  /** Examines a server again and again. */
-  const follow = async (one: Followed, context: WriteContext): Promise<void> => {
-    const { signal } = context;
-    const backoff = createBackoff({ initialMs: 100, maxMs: examineEveryMs }, randomness);
-    const { namespace = '' } = one.api.spec.service ?? {};
-    const changes = changesBelow(
-      storeWatch,
-      [services, endpointSlices].map(({ resource }) => `${resource.storagePrefix}${namespace}/`),
-    );
-    while (!signal.aborted) {
-      const changed = changes.next();
-      let waitMs = examineEveryMs;
-      try {
-        const { verdict, resources, openApiUrl } = await examine(one.api, one.access, reader);
-        if (signal.aborted) break;
-        const isCurrent = resources !== undefined;
-        const next = { ...one.version, isCurrent, ...(resources && { resources, openApiUrl }) };
-        if (!deepEqual(next, one.version)) {
-          one.version = next;
-          show(view.priorities);
-        }
-        await tell(one.api, verdict, context);
-        if (isCurrent) backoff.reset();
-        else waitMs = backoff.nextMs();
-      } catch (error) {
-        if (signal.aborted) break;
-        logger.warn('failed to check the availability of an APIService', {
-          apiService: one.api.metadata.name,
-          error: messageOf(error),
-        });
-        waitMs = backoff.nextMs();
-      }
-      await sleep(clock, waitMs, AbortSignal.any([signal, changed]));
-    }
-    changes.end();
-  };
-
-  /** Writes the condition `Available`, unless it says this already. */
-  const tell = async (
-    api: APIService,
-    verdict: Omit<APIServiceCondition, 'type'>,
-    context: WriteContext,
-  ): Promise<void> => {
-    const known = availabilityOf(api);
-    const { status, reason, message } = verdict;
-    if (known?.status === status && known.reason === reason && known.message === message) return;
-    const lastTransitionTime = known?.status === status ? known.lastTransitionTime : timestamp(clock.wallMs());
-    const condition = { type: 'Available', status, lastTransitionTime, reason, message };
-    const others = (api.status?.conditions ?? []).filter(({ type }) => type !== 'Available');
-    const target = { kind: apiServices as unknown as Kind, namespace: '', name: api.metadata.name };
-    const change = { metadata: { uid: api.metadata.uid }, status: { conditions: [...others, condition] } };
-    try {
-      await registry.write(patchOf(target, change, 'status'), context);
-      if (known?.status === 'True' && status !== 'True') outages.with(api.metadata.name, reason ?? '').add();
-    } catch (error) {
-      // The APIService was deleted or replaced meanwhile.
-      if (!isReason(error, 'NotFound') && !isConflict(error)) throw error;
-    }
-  };
-
-  const publications = createTtlCache<readonly PublishedElsewhere[]>({
-    clock,
-    capacity: 1,
-    ttlMs: () => publishedMs,
-  });
-
-  /** A server may be behind several APIServices. */
-  const publish = async (): Promise<readonly PublishedElsewhere[]> => {
-    const servers = new Map<string, { readonly access: ServerAccess; readonly roots: string[] }>();
-    for (const { access, version } of followed.values()) {
-      if (!version.isCurrent) continue;
-      const address = `${access.host}:${access.port}`;
-      const server = servers.get(address) ?? { access, roots: [] };
-      server.roots.push(rootOf(version));
-      servers.set(address, server);
-    }
-    const documents = [...servers.values()].map(async ({ access, roots }) => {
-      try {
-        return [{ document: await access.ask('/openapi/v2'), roots }];
-      } catch (error) {
-        logger.warn('failed to fetch the OpenAPI spec of an APIService', {
-          host: access.host,
-          error: messageOf(error),
-        });
-        return [];
-      }
-    });
-    return (await Promise.all(documents)).flat();
-  };
+  const publications = createTtlCache<readonly PublishedElsewhere[]>({ clock, capacity: 1, ttlMs: () => publishedMs });
 
   return {
     async published() {
-      return followed.size === 0 ? nothing : publications.get('', publish);
+      return followed.size === 0
+        ? nothing
+        : publications.get('', () => fetchOpenApiDocuments(followed.values(), logger));
     },
     get view() {
       return view;
@@ -251,13 +150,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
     find(name) {
       if (followed.size === 0) return undefined;
       const one = followed.get(name);
-      return (
-        one && {
-          access: one.access,
-          isAvailable: one.version.isCurrent || isAvailable(one),
-          lists: (asked) => lists(one.version, asked),
-        }
-      );
+      return one && describeApi(one);
     },
     async run(context) {
       const { signal } = context;
@@ -265,11 +158,11 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
       while (!signal.aborted) {
         const changed = changes.next();
         try {
-          const all = await reader.list(apiServices);
+          const all = await network.reader.list(apiServices);
           take(all, context);
           announce();
           const local = all.filter((api) => !api.spec.service && availabilityOf(api)?.reason !== 'Local');
-          for (const api of local) await tell(api, localAvailability(undefined), context);
+          for (const api of local) await writeAvailability(api, localAvailability(undefined), context);
           await sleep(clock, listEveryMs, AbortSignal.any([signal, changed]));
         } catch (error) {
           if (signal.aborted) break;
@@ -280,6 +173,94 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
       changes.end();
       for (const { access } of followed.values()) access.close();
     },
+  };
+}
+
+interface Examiner extends AggregationOptions {
+  readonly writeAvailability: WriteAvailability;
+  /** Called after a server's `version` was replaced. */
+  readonly onVersionChanged: () => void;
+}
+
+/** Examines a server again and again. */
+async function follow(examiner: Examiner, one: Followed, context: WriteContext): Promise<void> {
+  const { storeWatch, network, clock, randomness, logger, writeAvailability, onVersionChanged } = examiner;
+  const { signal } = context;
+  const backoff = createBackoff({ initialMs: 100, maxMs: examineEveryMs }, randomness);
+  const { namespace = '' } = one.api.spec.service ?? {};
+  const changes = changesBelow(
+    storeWatch,
+    [services, endpointSlices].map(({ resource }) => `${resource.storagePrefix}${namespace}/`),
+  );
+  while (!signal.aborted) {
+    const changed = changes.next();
+    let waitMs = examineEveryMs;
+    try {
+      const { verdict, resources, openApiUrl } = await examine(one.api, one.access, network.reader);
+      if (signal.aborted) break;
+      const isCurrent = resources !== undefined;
+      const next = { ...one.version, isCurrent, ...(resources && { resources, openApiUrl }) };
+      if (!deepEqual(next, one.version)) {
+        one.version = next;
+        onVersionChanged();
+      }
+      await writeAvailability(one.api, verdict, context);
+      if (isCurrent) backoff.reset();
+      else waitMs = backoff.nextMs();
+    } catch (error) {
+      if (signal.aborted) break;
+      logger.warn('failed to check the availability of an APIService', {
+        apiService: one.api.metadata.name,
+        error: messageOf(error),
+      });
+      waitMs = backoff.nextMs();
+    }
+    await sleep(clock, waitMs, AbortSignal.any([signal, changed]));
+  }
+  changes.end();
+}
+
+/** A server may be behind several APIServices. */
+async function fetchOpenApiDocuments(
+  followed: Iterable<Followed>,
+  logger: Logger,
+): Promise<readonly PublishedElsewhere[]> {
+  const servers = new Map<string, { readonly access: ServerAccess; readonly roots: string[] }>();
+  for (const { access, version } of followed) {
+    if (!version.isCurrent) continue;
+    const address = `${access.host}:${access.port}`;
+    const server = servers.get(address) ?? { access, roots: [] };
+    server.roots.push(rootOf(version));
+    servers.set(address, server);
+  }
+  const documents = [...servers.values()].map(async ({ access, roots }) => {
+    try {
+      return [{ document: await access.ask('/openapi/v2'), roots }];
+    } catch (error) {
+      logger.warn('failed to fetch the OpenAPI spec of an APIService', {
+        host: access.host,
+        error: messageOf(error),
+      });
+      return [];
+    }
+  });
+  return (await Promise.all(documents)).flat();
+}
+
+function listPriorities(all: readonly APIService[]): ApiView['priorities'] {
+  return new Map(
+    all.map(({ metadata, spec }) => [
+      metadata.name,
+      { group: spec.groupPriorityMinimum, version: spec.versionPriority },
+    ]),
+  );
+}
+
+function describeApi(one: Followed): AggregatedApi {
+  return {
+    access: one.access,
+    isAvailable: one.version.isCurrent || isAvailable(one),
+    lists: (asked) => lists(one.version, asked),
   };
 }
 

@@ -39,7 +39,31 @@ const not = (reason: string): Decision => ({ verdict: 'unknown', reason });
 type Judge = (node: string, attributes: ResourceAttributes) => Decision;
 
 export function nodeMode(options: NodeModeOptions): AuthorizationMode {
-  const { objects, rules } = options;
+  const { rules } = options;
+  const judges = createJudges(nodeRelations(options));
+  return {
+    kinds: [pods, persistentVolumeClaims, persistentVolumes, volumeAttachments, resourceSlices],
+    decide(user, attributes) {
+      const node = nodeNameOf(user);
+      if (node === undefined) return unknown;
+      if (attributes.type === 'resource') {
+        const { group, resource } = groupResource(attributes);
+        const word = group === '' ? resource : `${resource}.${group}`;
+        const judge = Object.hasOwn(judges, word) ? judges[word] : undefined;
+        if (judge) return judge(node, attributes);
+      }
+      return rules.some((rule) => ruleAllows(rule, attributes)) ? allowed : unknown;
+    },
+    rulesFor(user) {
+      const isNode = nodeNameOf(user) !== undefined;
+      return { rules: [], problems: isNode ? ['node authorizer does not support user rule resolution'] : [] };
+    },
+  };
+}
+
+/** Functions that tell, from the caches, whether the pods on a node refer to an object. */
+function nodeRelations(options: NodeModeOptions) {
+  const { objects } = options;
   const podsOn = (node: string): readonly Pod[] =>
     [...options.pods.onNode(node)].map((version) => objectOf(version) as Pod);
   const named = (node: string, namespace: string, has: (names: NamedObjects, pod: Pod) => boolean): boolean =>
@@ -63,29 +87,42 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
         return mounts(node, volume) && secretsOfDisk(volume, home).has(`${namespace}/${secret}`);
       }),
     );
+  return { named, claims, found, mounts, unlocks };
+}
 
-  /** Allows the given verbs on a single object that is related to the node. */
-  const single =
-    (
-      verbs: readonly string[],
-      relates: (node: string, at: ResourceAttributes) => boolean,
-      { subresource = '' }: { readonly subresource?: string } = {},
-    ): Judge =>
-    (node, attributes) => {
-      if (!verbs.includes(attributes.verb)) {
-        return not(
-          verbs.length === 1
-            ? 'can only get individual resources of this type'
-            : 'can only read resources of this type',
-        );
-      }
-      if (attributes.subresource !== subresource) return not('cannot get subresource');
-      if (attributes.name === '') return not('No Object name found');
-      return relates(node, attributes) ? allowed : not(`no relationship found between node '${node}' and this object`);
-    };
-  const read = ['get', 'list', 'watch'];
-  const own = ['get', 'create', 'update', 'patch', 'delete'];
+/** Allows the given verbs on a single object that is related to the node. */
+function single(
+  verbs: readonly string[],
+  relates: (node: string, at: ResourceAttributes) => boolean,
+  { subresource = '' }: { readonly subresource?: string } = {},
+): Judge {
+  return (node, attributes) => {
+    if (!verbs.includes(attributes.verb)) {
+      return not(
+        verbs.length === 1 ? 'can only get individual resources of this type' : 'can only read resources of this type',
+      );
+    }
+    if (attributes.subresource !== subresource) return not('cannot get subresource');
+    if (attributes.name === '') return not('No Object name found');
+    return relates(node, attributes) ? allowed : not(`no relationship found between node '${node}' and this object`);
+  };
+}
 
+const read = ['get', 'list', 'watch'];
+const own = ['get', 'create', 'update', 'patch', 'delete'];
+
+function selects({ fieldSelector = [] }: ResourceAttributes, label: string, node: string): boolean {
+  return fieldSelector.some((one) => one.label === label && one.equal && one.value === node);
+}
+
+/** The rule for each resource, by `resource.group`. */
+function createJudges({
+  named,
+  claims,
+  found,
+  mounts,
+  unlocks,
+}: ReturnType<typeof nodeRelations>): Readonly<Record<string, Judge>> {
   const account = single(['get'], (node, { namespace, name }) =>
     named(node, namespace, (_, { spec }) => spec.serviceAccountName === name),
   );
@@ -97,10 +134,8 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
   const namespaceOfPod = single(['get'], (node, { name }) => named(node, name, () => true));
   const claim = single(['get'], claims);
   const claimStatus = single(['update', 'patch'], claims, { subresource: 'status' });
-  const selects = ({ fieldSelector = [] }: ResourceAttributes, label: string, node: string): boolean =>
-    fieldSelector.some((one) => one.label === label && one.equal && one.value === node);
 
-  const judges: Readonly<Record<string, Judge>> = {
+  return {
     secrets: single(
       read,
       (node, { namespace, name }) =>
@@ -166,25 +201,6 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
         node,
         at,
       );
-    },
-  };
-
-  return {
-    kinds: [pods, persistentVolumeClaims, persistentVolumes, volumeAttachments, resourceSlices],
-    decide(user, attributes) {
-      const node = nodeNameOf(user);
-      if (node === undefined) return unknown;
-      if (attributes.type === 'resource') {
-        const { group, resource } = groupResource(attributes);
-        const word = group === '' ? resource : `${resource}.${group}`;
-        const judge = Object.hasOwn(judges, word) ? judges[word] : undefined;
-        if (judge) return judge(node, attributes);
-      }
-      return rules.some((rule) => ruleAllows(rule, attributes)) ? allowed : unknown;
-    },
-    rulesFor(user) {
-      const isNode = nodeNameOf(user) !== undefined;
-      return { rules: [], problems: isNode ? ['node authorizer does not support user rule resolution'] : [] };
     },
   };
 }

@@ -89,20 +89,11 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
     takenMs = undefined;
   };
 
-  /** The other definitions of the same group. A definition's name is `plural.group`. */
-  const neighboursOf = (name: string): readonly CustomResourceDefinition[] => {
-    const suffix = name.slice(name.indexOf('.'));
-    return [...definitions.known.keys()]
-      .filter((other) => other.endsWith(suffix) && other !== name)
-      .flatMap((other) => definitions.known.get(other)?.definition ?? [])
-      .filter(({ spec }) => `.${spec.group}` === suffix);
-  };
-
   const judge = async (name: string): Promise<void> => {
     const definition = definitions.known.get(name)?.definition;
     if (!definition) return freed(name);
     if (isTerminating(definition)) return end(definition);
-    const status = nextStatus(definition, neighboursOf(name), timestamp(clock.wallMs()));
+    const status = nextStatus(definition, neighboursOf(definitions, name), timestamp(clock.wallMs()));
     if (!status) return;
     await writeStatus(options, definition, { status });
     freed(name);
@@ -110,7 +101,7 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
 
   /** Names may have become free for others that wait for them. */
   const freed = (name: string): void => {
-    for (const definition of neighboursOf(name)) {
+    for (const definition of neighboursOf(definitions, name)) {
       const isRejected = definition.status?.conditions.some(
         ({ type, status }) => type === 'NamesAccepted' && status === 'False',
       );
@@ -257,4 +248,13 @@ async function isEmptied(registry: Registry, kind: Kind, context: WriteContext):
   }
   context.signal.throwIfAborted();
   return false;
+}
+
+/** The other definitions of the same group. A definition's name is `plural.group`. */
+function neighboursOf({ known }: StatusOptions['definitions'], name: string): readonly CustomResourceDefinition[] {
+  const suffix = name.slice(name.indexOf('.'));
+  return [...known.keys()]
+    .filter((other) => other.endsWith(suffix) && other !== name)
+    .flatMap((other) => known.get(other)?.definition ?? [])
+    .filter(({ spec }) => `.${spec.group}` === suffix);
 }

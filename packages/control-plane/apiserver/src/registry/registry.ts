@@ -108,7 +108,7 @@ export interface Registry {
 const definitionsPlace = { group: 'apiextensions.k8s.io', version: 'v1', resource: 'customresourcedefinitions' };
 
 export function createRegistry(options: RegistryOptions): Registry {
-  const { kinds, client, clock, randomness, freshness, admission, behaviorOf } = options;
+  const { kinds, client, clock, randomness, freshness, admission } = options;
   const cacheOf = ({ kind }: Pick<Target, 'kind'>): KindCache => options.caches.of(kind.resource);
   const readers = clusterReaders(cacheOf, freshness);
   const sources: WriteSources = {
@@ -130,40 +130,7 @@ export function createRegistry(options: RegistryOptions): Registry {
     clusterReaders: readers,
   };
 
-  const remove = async (
-    target: Target,
-    deleteOptions: DeleteOptions,
-    context: WriteContext,
-    request: AdmittedRequest = plainDeletion,
-  ): Promise<Transacted> => {
-    const dryRun = context.dryRun || (deleteOptions.dryRun ?? []).includes('All');
-    const write = { ...context, dryRun, options: deleteOptions };
-    const { resource } = target.kind;
-    for (const warning of resource.strategy.deleteWarnings?.(deleteOptions) ?? []) context.warn(warning);
-    const cache = cacheOf(target);
-    const removed = await transact(target, write, {
-      client,
-      cache,
-      known: readCached(cache, objectKey(target)),
-      async compute(stored) {
-        if (!stored) throw notFound(resourceOf(target), target.name);
-        checkPreconditions(deleteOptions.preconditions ?? {}, stored, target);
-        const ended = deletion(resource, stored, deleteOptions, clock.wallMs());
-        const attributes = admissionAttributes(request, { target, object: ended.object, current: stored }, write);
-        return readers.decide(context.signal, async (cluster) => {
-          // A mutating webhook can't change a deletion, but it can reject one.
-          await admission.mutate(attributes, cluster);
-          await admission.validate(attributes, cluster);
-          const behavior = behaviorOf(resource);
-          if (ended.type !== 'delete') return { ...ended, lease: await behavior.lease() };
-          const change = { ...ended, operations: behavior.release(stored) };
-          return withReservations(change, await admission.reserve(attributes, undefined, cluster));
-        });
-      },
-    });
-    readers.wrote(resource, removed.revision);
-    return removed;
-  };
+  const { remove, removeIfThere } = objectRemover(options, readers);
 
   const registry: Registry = {
     kinds,
@@ -240,6 +207,47 @@ export function createRegistry(options: RegistryOptions): Registry {
     },
   };
   return registry;
+}
+
+/** The deletion of one object: preconditions, graceful deletion, admission and the transaction. */
+function objectRemover(
+  { client, caches, clock, admission, behaviorOf }: RegistryOptions,
+  readers: ReturnType<typeof clusterReaders>,
+) {
+  const remove = async (
+    target: Target,
+    deleteOptions: DeleteOptions,
+    context: WriteContext,
+    request: AdmittedRequest = plainDeletion,
+  ): Promise<Transacted> => {
+    const dryRun = context.dryRun || (deleteOptions.dryRun ?? []).includes('All');
+    const write = { ...context, dryRun, options: deleteOptions };
+    const { resource } = target.kind;
+    for (const warning of resource.strategy.deleteWarnings?.(deleteOptions) ?? []) context.warn(warning);
+    const cache = caches.of(resource);
+    const removed = await transact(target, write, {
+      client,
+      cache,
+      known: readCached(cache, objectKey(target)),
+      async compute(stored) {
+        if (!stored) throw notFound(resourceOf(target), target.name);
+        checkPreconditions(deleteOptions.preconditions ?? {}, stored, target);
+        const ended = deletion(resource, stored, deleteOptions, clock.wallMs());
+        const attributes = admissionAttributes(request, { target, object: ended.object, current: stored }, write);
+        return readers.decide(context.signal, async (cluster) => {
+          // A mutating webhook can't change a deletion, but it can reject one.
+          await admission.mutate(attributes, cluster);
+          await admission.validate(attributes, cluster);
+          const behavior = behaviorOf(resource);
+          if (ended.type !== 'delete') return { ...ended, lease: await behavior.lease() };
+          const change = { ...ended, operations: behavior.release(stored) };
+          return withReservations(change, await admission.reserve(attributes, undefined, cluster));
+        });
+      },
+    });
+    readers.wrote(resource, removed.revision);
+    return removed;
+  };
 
   /** Returns undefined when another writer removed the object first. */
   async function removeIfThere(
@@ -254,4 +262,6 @@ export function createRegistry(options: RegistryOptions): Registry {
       throw error;
     }
   }
+
+  return { remove, removeIfThere };
 }

@@ -52,52 +52,7 @@ const maxAttempts = 20;
 const maxUnconfirmed = 2000;
 
 export function evictionHandler(registry: Registry, clock: Clock): SubresourceHandler {
-  const budgetsOf = async (
-    pod: Pod,
-    target: Target,
-    context: WriteContext,
-  ): Promise<readonly PodDisruptionBudget[]> => {
-    const collection = { kind: podDisruptionBudgets, namespace: target.namespace, name: '' };
-    const { versions } = await registry.list(collection, everything, context);
-    const budgets = versions.map((version) => parseVersion(version) as PodDisruptionBudget);
-    return budgets.filter(({ spec }) => matchesLabels(requirementsOf(spec.selector), pod.metadata.labels));
-  };
-
-  const take = async (target: Target, budget: PodDisruptionBudget, context: WriteContext): Promise<void> => {
-    const { name } = budget.metadata;
-    await registry.write(
-      {
-        operation: 'update',
-        target: { kind: podDisruptionBudgets, namespace: target.namespace, name },
-        subresource: 'status',
-        body: JSON.stringify(withDisruption(budget, target.name, timestamp(clock.wallMs()))),
-        contentType: '',
-        fieldManager: 'kube-apiserver',
-        force: false,
-      },
-      context,
-    );
-  };
-
-  /**
-   * @returns the preconditions of the deletion, so that a pod that became ready meanwhile is not evicted as an unready
-   * one.
-   */
-  const permit = async (target: Target, pod: Pod, context: WriteContext): Promise<Preconditions> => {
-    const { uid, resourceVersion } = pod.metadata;
-    if (isFinished(pod) || isTerminating(pod) || pod.status?.phase === 'Pending') return { uid, resourceVersion };
-    const [budget, ...others] = await budgetsOf(pod, target, context);
-    if (!budget) return { uid };
-    if (others.length > 0) {
-      throw internalError(
-        'This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.',
-      );
-    }
-    if (!isReady(pod) && mayLoseUnready(budget)) return { uid, resourceVersion };
-    check(budget, target);
-    await take(target, budget, context);
-    return { uid };
-  };
+  const permit = budgetGuard(registry, clock);
 
   /** Writes into the pod why it ends: the failure policy of a Job may ask for that. */
   const mark = async (target: Target, metadata: Preconditions, context: WriteContext): Promise<void> => {
@@ -151,6 +106,56 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
       });
       return success;
     },
+  };
+}
+
+/** Returns a function that takes one disruption from a pod's budget, or throws the ApiError that refuses the eviction. */
+function budgetGuard(registry: Registry, clock: Clock) {
+  const budgetsOf = async (
+    pod: Pod,
+    target: Target,
+    context: WriteContext,
+  ): Promise<readonly PodDisruptionBudget[]> => {
+    const collection = { kind: podDisruptionBudgets, namespace: target.namespace, name: '' };
+    const { versions } = await registry.list(collection, everything, context);
+    const budgets = versions.map((version) => parseVersion(version) as PodDisruptionBudget);
+    return budgets.filter(({ spec }) => matchesLabels(requirementsOf(spec.selector), pod.metadata.labels));
+  };
+
+  const take = async (target: Target, budget: PodDisruptionBudget, context: WriteContext): Promise<void> => {
+    const { name } = budget.metadata;
+    await registry.write(
+      {
+        operation: 'update',
+        target: { kind: podDisruptionBudgets, namespace: target.namespace, name },
+        subresource: 'status',
+        body: JSON.stringify(withDisruption(budget, target.name, timestamp(clock.wallMs()))),
+        contentType: '',
+        fieldManager: 'kube-apiserver',
+        force: false,
+      },
+      context,
+    );
+  };
+
+  /**
+   * @returns the preconditions of the deletion, so that a pod that became ready meanwhile is not evicted as an unready
+   * one.
+   */
+  return async (target: Target, pod: Pod, context: WriteContext): Promise<Preconditions> => {
+    const { uid, resourceVersion } = pod.metadata;
+    if (isFinished(pod) || isTerminating(pod) || pod.status?.phase === 'Pending') return { uid, resourceVersion };
+    const [budget, ...others] = await budgetsOf(pod, target, context);
+    if (!budget) return { uid };
+    if (others.length > 0) {
+      throw internalError(
+        'This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.',
+      );
+    }
+    if (!isReady(pod) && mayLoseUnready(budget)) return { uid, resourceVersion };
+    check(budget, target);
+    await take(target, budget, context);
+    return { uid };
   };
 }
 
