@@ -76,59 +76,21 @@ const byService = 'service';
 const retryMs = 10_000;
 
 export function startIngress(options: IngressOptions): Promise<IngressController> {
-  const {
-    client,
-    address,
-    httpPort,
-    httpsPort,
-    localhostPorts,
-    publishService,
-    network = ownNetwork,
-    logger,
-    clock = systemClock,
-  } = options;
+  const { client, address, publishService, network = ownNetwork, logger, clock = systemClock } = options;
   const group = createTaskGroup();
   const events = createEventRecorder({ client, component: 'ingress-controller', host: address, clock, logger });
   const common = { clock, logger };
   const known = createInformer(client, ingresses, common);
   const classes = createInformer(client, ingressClasses, common);
-  const backends = {
-    services: createInformer(client, services, common),
-    slices: createInformer(client, endpointSlices, {
-      ...common,
-      indexers: {
-        [byService]: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.['kubernetes.io/service-name']}`],
-      },
-    }),
-    secrets: createInformer(client, secrets, { ...common, fieldSelector: 'type=kubernetes.io/tls' }),
-  };
+  const backends = createBackendInformers(client, common);
   const checks = createBackendChecks({ client, services: backends.services, network, ...common });
   const hostRecords = createRecordStore({ client, selectOwn: (all) => ownIngresses(all, classes.list()), ...common });
   const reporter = createReporter({ client, events, clock });
-  const lookup = {
-    service: (namespace: string, name: string) => backends.services.get(nameKey({ namespace, name })),
-    slicesOf: (namespace: string, name: string) => backends.slices.byIndex(byService, `${namespace}/${name}`),
-    suspects: () => options.suspects?.current(),
-  };
-
-  const targetsOf = (backend: Backend): readonly ProxyTarget[] => {
-    const { targets, areEndpoints } = destinationsOf(backend, lookup, turn++);
-    const trust = checks.trustIn(backend.namespace, { isEndpoint: areEndpoints });
-    const dial: Dial = (target, dialOptions) =>
-      checkedDial(network.dial, checks.checkFor(backend.namespace, trust))(target, dialOptions).catch(
-        (error: unknown) => {
-          if (codeOf(error) === 'ADDRESS_FORBIDDEN') reporter.backendRefused(backend, messageOf(error));
-          throw error;
-        },
-      );
-    const pool = `${backend.namespace} ${trust}`;
-    return targets.map(({ host, port }) => ({ host, port, dial, pool }));
-  };
+  const targetsOf = targetFinder({ backends, checks, reporter, network, suspects: options.suspects });
 
   let owners = hostOwners([]);
   let table = routeTable([]);
   let certificates: Certificates = new Map();
-  let turn = 0;
   const proxy = createHttpProxy({
     find(destination) {
       const backend = table.find(destination);
@@ -149,11 +111,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     backends.services.onChange({ added: ifPublished, updated: ifPublished, deleted: ifPublished });
   };
 
-  const listeners: Listener[] = [{ place: { address, httpPort, httpsPort }, shown: { ip: address } }];
-  if (localhostPorts) {
-    const place = { address: '127.0.0.1', httpPort: localhostPorts.http, httpsPort: localhostPorts.https };
-    listeners.push({ place, shown: { hostname: 'localhost' } });
-  }
+  const listeners = planListeners(options);
   /** Each listener serves whether or not the other can. @returns the problems of those that can't */
   const serve = async (own: readonly Ingress[]): Promise<readonly string[]> => {
     // TLS and HTTP/2 are loaded only now: most clusters never need them.
@@ -169,27 +127,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
         suppliesDefaults: owners.suppliesDefaults,
       });
     const serving = { clock, proxy, certificateFor: certify };
-    const problems: string[] = [];
-    for (const listener of listeners.filter(({ open }) => !open)) {
-      try {
-        listener.open = await listen({ ...listener.place, ...serving });
-        logger.info('serving', { ...listener.shown, http: listener.open.http, https: listener.open.https });
-      } catch (error) {
-        logger.warn('failed to listen', { reason: messageOf(error) });
-        problems.push(messageOf(error));
-      }
-    }
-    return problems;
-  };
-
-  const entryPoints = (): EntryPoints => {
-    if (publishService === undefined) {
-      return listeners.flatMap(({ shown, open }) =>
-        open ? { ...shown, ports: [open.http, open.https].map((port) => ({ port, protocol: 'TCP' })) } : [],
-      );
-    }
-    const published = backends.services.get(publishService)?.status?.loadBalancer?.ingress ?? [];
-    return published.map(({ ip, ports }) => ({ ...(ip && { ip }), ...(ports && { ports }) }));
+    return openListeners(listeners, (place) => listen({ ...place, ...serving }), logger);
   };
 
   /** @returns whether it should be repeated */
@@ -203,7 +141,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     owners = hostOwners(claims, shared.namespaces);
     table = routeTable(own, owners);
     const problems = following ? await serve(own) : [];
-    const situation = { ...now, owners, sharingProblems: shared.problems, entryPoints: entryPoints(), problems };
+    const entryPoints = listEntryPoints(listeners, backends, publishService);
+    const situation = { ...now, owners, sharingProblems: shared.problems, entryPoints, problems };
     // Hosts are recorded before their Ingresses get an address. If that fails, the Ingresses are served and told all the same.
     const isRecorded = await replace(nextRecords(claims)).then(
       () => true,
@@ -215,23 +154,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     return (await reporter.report(situation)) || !isRecorded;
   };
 
-  let retry: Timer | undefined;
-  let scheduled = false;
-  let settling = Promise.resolve();
-  /** A burst of changes causes only one rebuild of the table. */
-  const schedule = (): void => {
-    if (scheduled || !known.hasSynced() || !classes.hasSynced()) return;
-    scheduled = true;
-    settling = settling.then(async () => {
-      scheduled = false;
-      retry?.cancel();
-      const repeats = await settle().catch((error: unknown) => {
-        if (!group.signal.aborted) logger.warn('failed to sync Ingresses', { reason: messageOf(error) });
-        return true;
-      });
-      if (repeats) retry = clock.after(retryMs, schedule, { unref: true });
-    });
-  };
+  const isSynced = (): boolean => known.hasSynced() && classes.hasSynced();
+  const { schedule, stop } = createSyncLoop(settle, { isSynced, signal: group.signal, ...common });
   for (const informer of [known, classes]) {
     informer.onChange({ added: schedule, updated: schedule, deleted: schedule });
     informer.start(group);
@@ -240,8 +164,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
 
   const close = async (): Promise<void> => {
     await group.close();
-    await settling;
-    retry?.cancel();
+    await stop();
     events.close();
     proxy.close();
     for (const { open } of listeners) await open?.close();
@@ -254,4 +177,127 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     stopped: group.stopped,
     close: () => (closing ??= close()),
   });
+}
+
+function createBackendInformers(client: ApiClient, common: { readonly clock: Clock; readonly logger: Logger }) {
+  return {
+    services: createInformer(client, services, common),
+    slices: createInformer(client, endpointSlices, {
+      ...common,
+      indexers: {
+        [byService]: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.['kubernetes.io/service-name']}`],
+      },
+    }),
+    secrets: createInformer(client, secrets, { ...common, fieldSelector: 'type=kubernetes.io/tls' }),
+  };
+}
+
+type BackendInformers = ReturnType<typeof createBackendInformers>;
+
+interface TargetSources extends Pick<IngressOptions, 'suspects'> {
+  readonly backends: BackendInformers;
+  readonly checks: ReturnType<typeof createBackendChecks>;
+  readonly reporter: ReturnType<typeof createReporter>;
+  readonly network: NetworkAccess;
+}
+
+/** Returns a function that lists where a request to a backend may go. Each call begins with the next endpoint. */
+function targetFinder({ backends, checks, reporter, network, suspects }: TargetSources) {
+  let turn = 0;
+  const lookup = {
+    service: (namespace: string, name: string) => backends.services.get(nameKey({ namespace, name })),
+    slicesOf: (namespace: string, name: string) => backends.slices.byIndex(byService, `${namespace}/${name}`),
+    suspects: () => suspects?.current(),
+  };
+
+  return (backend: Backend): readonly ProxyTarget[] => {
+    const { targets, areEndpoints } = destinationsOf(backend, lookup, turn++);
+    const trust = checks.trustIn(backend.namespace, { isEndpoint: areEndpoints });
+    const dial: Dial = (target, dialOptions) =>
+      checkedDial(network.dial, checks.checkFor(backend.namespace, trust))(target, dialOptions).catch(
+        (error: unknown) => {
+          if (codeOf(error) === 'ADDRESS_FORBIDDEN') reporter.backendRefused(backend, messageOf(error));
+          throw error;
+        },
+      );
+    const pool = `${backend.namespace} ${trust}`;
+    return targets.map(({ host, port }) => ({ host, port, dial, pool }));
+  };
+}
+
+function planListeners({ address, httpPort, httpsPort, localhostPorts }: IngressOptions): readonly Listener[] {
+  const listeners: Listener[] = [{ place: { address, httpPort, httpsPort }, shown: { ip: address } }];
+  if (localhostPorts) {
+    const place = { address: '127.0.0.1', httpPort: localhostPorts.http, httpsPort: localhostPorts.https };
+    listeners.push({ place, shown: { hostname: 'localhost' } });
+  }
+  return listeners;
+}
+
+/** Opens the listeners that are not open yet, and returns the problems of those that fail. */
+async function openListeners(
+  listeners: readonly Listener[],
+  listen: (place: Listener['place']) => Promise<Listening>,
+  logger: Logger,
+): Promise<readonly string[]> {
+  const problems: string[] = [];
+  for (const listener of listeners.filter(({ open }) => !open)) {
+    try {
+      listener.open = await listen(listener.place);
+      logger.info('serving', { ...listener.shown, http: listener.open.http, https: listener.open.https });
+    } catch (error) {
+      logger.warn('failed to listen', { reason: messageOf(error) });
+      problems.push(messageOf(error));
+    }
+  }
+  return problems;
+}
+
+/** The addresses and ports that Ingresses show in their status. */
+function listEntryPoints(
+  listeners: readonly Listener[],
+  backends: BackendInformers,
+  publishService: string | undefined,
+): EntryPoints {
+  if (publishService === undefined) {
+    return listeners.flatMap(({ shown, open }) =>
+      open ? { ...shown, ports: [open.http, open.https].map((port) => ({ port, protocol: 'TCP' })) } : [],
+    );
+  }
+  const published = backends.services.get(publishService)?.status?.loadBalancer?.ingress ?? [];
+  return published.map(({ ip, ports }) => ({ ...(ip && { ip }), ...(ports && { ports }) }));
+}
+
+interface SyncLoopOptions {
+  /** Nothing is scheduled while this is false. */
+  readonly isSynced: () => boolean;
+  readonly signal: AbortSignal;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Runs `settle`, one call at a time, and again after `retryMs` if it fails or returns true. */
+function createSyncLoop(settle: () => Promise<boolean>, { isSynced, signal, clock, logger }: SyncLoopOptions) {
+  let retry: Timer | undefined;
+  let scheduled = false;
+  let settling = Promise.resolve();
+  /** A burst of changes causes only one rebuild of the table. */
+  const schedule = (): void => {
+    if (scheduled || !isSynced()) return;
+    scheduled = true;
+    settling = settling.then(async () => {
+      scheduled = false;
+      retry?.cancel();
+      const repeats = await settle().catch((error: unknown) => {
+        if (!signal.aborted) logger.warn('failed to sync Ingresses', { reason: messageOf(error) });
+        return true;
+      });
+      if (repeats) retry = clock.after(retryMs, schedule, { unref: true });
+    });
+  };
+  const stop = async (): Promise<void> => {
+    await settling;
+    retry?.cancel();
+  };
+  return { schedule, stop };
 }

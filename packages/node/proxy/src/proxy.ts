@@ -5,8 +5,8 @@
  * Promise: a new connection goes to an endpoint that the API server calls ready. The served ports follow the Services: the proxy never
  * keeps a port of a removed service. Losing the API server changes nothing: the last known table stays in force.
  */
-import { type Pod, type Service, endpointSlices, nodes, pods, services } from '@flotilla/api';
-import { createEventRecorder, createInformer, type ApiClient } from '@flotilla/api-client';
+import { type EndpointSlice, type Service, endpointSlices, nodes, pods, services } from '@flotilla/api';
+import { type Informer, createEventRecorder, createInformer, type ApiClient } from '@flotilla/api-client';
 import {
   OperatingError,
   createTaskGroup,
@@ -22,7 +22,8 @@ import {
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { createTableKeeper } from '@flotilla/linux';
-import { type Dataplane, type Denial, type RouteNotices, withLocalhostIn } from './table/dataplane.ts';
+import { createServiceEvents } from './service-events.ts';
+import { type Dataplane, withLocalhostIn } from './table/dataplane.ts';
 import { createExternalIpFilter } from './external-ips.ts';
 import { type HealthCheck, createHealthServers, healthChecks } from './health-checks.ts';
 import { proxyMetrics } from './metrics.ts';
@@ -31,8 +32,7 @@ import type { ProxyMode } from './options.ts';
 import { keepPolicies } from './policy/policies.ts';
 import { type PortClaim, createPortClashes } from './port-clashes.ts';
 import { keepServedStatus } from './served-status.ts';
-import { withLocalDns } from './table/local-dns.ts';
-import { type Route, type RouteTable, placeText, routeKey } from './table/route.ts';
+import { type RouteTable, routeKey } from './table/route.ts';
 import { serviceTable } from './table/service-table.ts';
 import { userspaceDataplane } from './userspace/dataplane.ts';
 
@@ -96,31 +96,13 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   }
   const group = createTaskGroup();
   const events = createEventRecorder({ client, component: 'proxy', host: nodeName, clock, logger });
-  const warnOwner = ({ owner, host, port }: PortClaim, { reason, message }: Denial): void => {
-    logger.warn('failed to open a Service port', { owner: owner.metadata.name, host, port, reason: message });
-    events.record(subjectOf(owner), { type: 'Warning', reason, message: `${placeText({ host, port })}: ${message}` });
-  };
-  const notices: RouteNotices = {
-    bound(route, substitute) {
-      const { owner, protocol, host, port } = route;
-      served?.note(route, substitute);
-      if (substitute === port) return;
-      const place = placeText({ host, port: substitute });
-      const message = `this user can't bind port ${port} on ${host}: use ${protocol} ${place}`;
-      events.record(subjectOf(owner), { type: 'Normal', reason: 'ServedAtOtherPort', message });
-    },
-    taken(route) {
-      // The proxies of nodes that share a machine stand by for each other.
-      if (!isOutside) return;
-      const port = route.substitutePort === undefined ? 'the port' : `the port (without root: ${route.substitutePort})`;
-      const message = `another program or cluster of this machine uses ${port}; stop it, or choose another port`;
-      notices.denied(route, { reason: 'PortInUse', message });
-    },
-    denied(route, denial) {
-      served?.note(route, denial);
-      warnOwner(route, denial);
-    },
-  };
+  const isOutside = clusterNetwork !== undefined;
+  const { notices, warnOwner, onClash, onSubset, onExternalIpRefused } = createServiceEvents({
+    events,
+    logger,
+    isOutside,
+    noteServed: (route, outcome) => served?.note(route, outcome),
+  });
   const families = problem === undefined ? await usableFamilies() : [];
   const keeper = createTableKeeper({ onProblem: options.onRulesProblem, clock, logger });
   const sockets = userspaceDataplane({ notices, network: clusterNetwork ?? ownNetwork, clusterRanges, clock, logger });
@@ -130,7 +112,6 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       : sockets;
 
   const common = { clock, logger };
-  const isOutside = clusterNetwork !== undefined;
   const informers = {
     services: createInformer(client, services, common),
     slices: createInformer(client, endpointSlices, common),
@@ -160,8 +141,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     client,
     clusterRanges,
     needsAllowList: options.needsExternalIpAllowList ?? false,
-    onRefused: (service, message) =>
-      events.record(subjectOf(service), { type: 'Warning', reason: 'ExternalIPNotServed', message }),
+    onRefused: onExternalIpRefused,
   });
   const machinePorts = {
     ...reacting,
@@ -169,36 +149,11 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     nodeAddresses: nodePortAddresses,
     onDenied: warnOwner,
   };
-  const routeClashes = createPortClashes({ ...machinePorts, servesBySockets: problem !== undefined });
-  const healthClashes = createPortClashes({ ...machinePorts, servesBySockets: true });
-  /** A host-side proxy learns of a clash when its socket fails to bind, and reports it in the Service's status. */
-  const withoutClashes = (table: RouteTable): RouteTable => {
-    const taken = routeClashes.findClashes(
-      isOutside ? [] : [...table.values()].filter(({ kind }) => kind === 'external'),
-    );
-    return taken.size === 0 ? table : new Map([...table].filter(([key]) => !taken.has(key)));
-  };
-  const withFreePorts = (checks: readonly HealthCheck[]): readonly HealthCheck[] => {
-    const claimsOf = ({ namespace, name, port }: HealthCheck): readonly PortClaim[] => {
-      const owner = informers.services.get(`${namespace}/${name}`);
-      return owner ? nodePortAddresses.map((host) => ({ protocol: 'TCP', host, port, owner })) : [];
-    };
-    const taken = healthClashes.findClashes(checks.flatMap(claimsOf));
-    return checks.filter((check) => !claimsOf(check).some((claim) => taken.has(routeKey(claim))));
-  };
-  const toldOfClash = new WeakSet<Route>();
-  const onClash = (loser: Route, { owner }: Route): void => {
-    if (toldOfClash.has(loser)) return;
-    toldOfClash.add(loser);
-    const message = `${subjectOf(owner).kind} ${owner.metadata.namespace}/${owner.metadata.name} uses the port; choose another one`;
-    notices.denied(loser, { reason: 'PortInUse', message });
-  };
-
-  const onSubset = (service: Service): void => {
-    const message =
-      'the Service has so many ports that each node uses only some of its endpoints or external IPs; split it into several Services';
-    events.record(subjectOf(service), { type: 'Warning', reason: 'TooManyPorts', message });
-  };
+  const clashes = createClashFilters(machinePorts, {
+    isOutside,
+    servesBySockets: problem !== undefined,
+    services: informers.services,
+  });
   const currentTable = (): RouteTable => {
     const [node] = informers.nodes.list();
     const slices = informers.slices.list();
@@ -222,8 +177,8 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     served?.follow(table);
     try {
       const input = { services: informers.services.list(), slices: informers.slices.list(), nodeName };
-      health.update(isOutside ? [] : withFreePorts(healthChecks(input)));
-      await dataplane.apply(withoutClashes(table));
+      health.update(isOutside ? [] : clashes.withFreePorts(healthChecks(input)));
+      await dataplane.apply(clashes.withoutClashes(table));
       succeeded?.();
     } catch (error) {
       logger.warn('failed to sync Services', { reason: messageOf(error) });
@@ -257,7 +212,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const close = async (): Promise<void> => {
     await group.close();
     if (localDns !== undefined && all.every((informer) => informer.hasSynced())) await apply();
-    for (const clashes of [routeClashes, healthClashes]) clashes.close();
+    clashes.close();
     events.close();
     await Promise.all([dataplane.close(), health.close(), keeper.close()]);
   };
@@ -269,7 +224,48 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   };
 }
 
-/** The object with its `kind` and `apiVersion`, which objects in lists may lack. */
-function subjectOf(owner: Service | Pod): Service | Pod {
-  return { ...owner, apiVersion: 'v1', kind: 'containers' in owner.spec ? 'Pod' : 'Service' };
+/** Functions that leave out the routes and health checks whose ports another program of the machine uses. */
+function createClashFilters(
+  machinePorts: Omit<Parameters<typeof createPortClashes>[0], 'servesBySockets'>,
+  {
+    isOutside,
+    servesBySockets,
+    services: known,
+  }: { isOutside: boolean; servesBySockets: boolean; services: Informer<Service> },
+) {
+  const routeClashes = createPortClashes({ ...machinePorts, servesBySockets });
+  const healthClashes = createPortClashes({ ...machinePorts, servesBySockets: true });
+  /** A host-side proxy learns of a clash when its socket fails to bind, and reports it in the Service's status. */
+  const withoutClashes = (table: RouteTable): RouteTable => {
+    const taken = routeClashes.findClashes(
+      isOutside ? [] : [...table.values()].filter(({ kind }) => kind === 'external'),
+    );
+    return taken.size === 0 ? table : new Map([...table].filter(([key]) => !taken.has(key)));
+  };
+  const withFreePorts = (checks: readonly HealthCheck[]): readonly HealthCheck[] => {
+    const claimsOf = ({ namespace, name, port }: HealthCheck): readonly PortClaim[] => {
+      const owner = known.get(`${namespace}/${name}`);
+      return owner ? machinePorts.nodeAddresses.map((host) => ({ protocol: 'TCP', host, port, owner })) : [];
+    };
+    const taken = healthClashes.findClashes(checks.flatMap(claimsOf));
+    return checks.filter((check) => !claimsOf(check).some((claim) => taken.has(routeKey(claim))));
+  };
+  const close = (): void => {
+    for (const clashes of [routeClashes, healthClashes]) clashes.close();
+  };
+  return { withoutClashes, withFreePorts, close };
+}
+
+/**
+ * Each machine has a DNS server of its own, so that name resolution depends on no other machine.
+ * Makes `address` the only endpoint of the Service `kube-dns`, unless its endpoints are pods: somebody has then installed another server.
+ */
+function withLocalDns(slices: readonly EndpointSlice[], address: string): readonly EndpointSlice[] {
+  return slices.map((slice) => {
+    const { namespace, labels } = slice.metadata;
+    const isDns = namespace === 'kube-system' && labels?.['kubernetes.io/service-name'] === 'kube-dns';
+    return isDns && slice.endpoints.every(({ targetRef }) => !targetRef)
+      ? { ...slice, endpoints: [{ addresses: [address] }] }
+      : slice;
+  });
 }

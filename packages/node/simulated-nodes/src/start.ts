@@ -6,6 +6,7 @@
 import { type Node, type Pod, type PodStatus, isReady, nodes, pods as podKind } from '@flotilla/api';
 import {
   type ApiClient,
+  type Informer,
   type Requeue,
   type ResourceType,
   type WorkQueue,
@@ -92,60 +93,13 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   const queueOf = (): WorkQueue => createWorkQueue({ clock, randomness, backoff: { initialMs: 100, maxMs: 10_000 } });
   const [nodeQueue, leaseQueue, podQueue] = [queueOf(), queueOf(), queueOf()];
   const lives = (name: string | undefined): boolean => name !== undefined && machines.has(name) && !paused.has(name);
-  let addresses = 0;
 
   const keepNode = async (name: string, signal: AbortSignal): Promise<void> => {
     const machine = machines.get(name);
-    if (!machine || !lives(name)) return;
-    const node = nodeCache.get(name);
-    if (!node) {
-      try {
-        await client.resource(nodes).create(nodeObject(machine, clock.wallMs()), { signal });
-      } catch (error) {
-        if (!isAlreadyExists(error)) throw error;
-      }
-      return;
-    }
-    // Another writer, such as a controller that missed heartbeats, may have overwritten this node's status.
-    if (isReady(node)) return;
-    const { status } = nodeObject(machine, clock.wallMs());
-    const conditions = nodeConditions(node.status?.conditions ?? [], clock.wallMs());
-    await client
-      .resource(nodes)
-      .updateStatus({ ...node, status: { ...node.status, ...status, conditions } }, { signal });
+    if (machine && lives(name)) await registerNode({ client, clock }, machine, nodeCache.get(name), signal);
   };
 
-  const statusOn = (machine: Machine, pod: Pod, stage: Exclude<Stage, 'delete'>): PodStatus => {
-    const nowMs = clock.wallMs();
-    const rejection =
-      stage === 'ready' && admissions.admit(pod, nodeCache.get(machine.name) ?? nodeObject(machine, nowMs));
-    if (rejection) return { ...pod.status, phase: 'Failed', ...rejection };
-    const podIP = `10.${64 + ((addresses >> 16) & 63)}.${(addresses >> 8) & 255}.${addresses++ & 255}`;
-    return statusAfter(pod, stage, { hostIP: hostIpOf(machine.ordinal), podIP, nowMs });
-  };
-
-  const advance = async (key: string, signal: AbortSignal): Promise<Requeue | void> => {
-    const pod = podCache.get(key);
-    const machine = machines.get(pod?.spec.nodeName ?? '');
-    if (!pod || !machine || !lives(machine.name)) return;
-    const next = timetable.nextOf(pod);
-    if (!next) return;
-    const { stage, inMs } = next;
-    if (inMs > 0) return { requeueAfterMs: inMs };
-    try {
-      if (stage === 'delete') {
-        const { name, namespace, uid = '' } = pod.metadata;
-        const deleteOptions = { gracePeriodSeconds: 0, preconditions: { uid } };
-        await client.resource(pods).delete({ name, namespace }, deleteOptions, { signal });
-        return;
-      }
-      const status = statusOn(machine, pod, stage);
-      await client.resource(pods).updateStatus({ ...pod, status }, { signal });
-    } catch (error) {
-      // The pod has changed or is gone. Its event will queue it again.
-      if (!isConflict(error) && !isNotFound(error)) throw error;
-    }
-  };
+  const advance = podAdvancer({ client, clock, machines, lives, nodeCache, podCache, timetable, admissions });
 
   const planned = (pod: Pod): void => {
     const next = lives(pod.spec.nodeName) ? timetable.nextOf(pod) : undefined;
@@ -209,6 +163,77 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
       for (const queue of [nodeQueue, leaseQueue, podQueue]) queue.close();
       await group.close();
     },
+  };
+}
+
+/** Creates the machine's Node, or makes it Ready again. @param node as cached */
+async function registerNode(
+  { client, clock }: Pick<Simulation, 'client' | 'clock'>,
+  machine: Machine,
+  node: Node | undefined,
+  signal: AbortSignal,
+): Promise<void> {
+  if (!node) {
+    try {
+      await client.resource(nodes).create(nodeObject(machine, clock.wallMs()), { signal });
+    } catch (error) {
+      if (!isAlreadyExists(error)) throw error;
+    }
+    return;
+  }
+  // Another writer, such as a controller that missed heartbeats, may have overwritten this node's status.
+  if (isReady(node)) return;
+  const { status } = nodeObject(machine, clock.wallMs());
+  const conditions = nodeConditions(node.status?.conditions ?? [], clock.wallMs());
+  await client.resource(nodes).updateStatus({ ...node, status: { ...node.status, ...status, conditions } }, { signal });
+}
+
+interface Simulation {
+  readonly client: ApiClient;
+  readonly clock: Clock;
+  readonly machines: ReadonlyMap<string, Machine>;
+  /** True for a node of this simulation that is not paused. */
+  readonly lives: (name: string) => boolean;
+  readonly nodeCache: Informer<Node>;
+  readonly podCache: Informer<Pod>;
+  readonly timetable: ReturnType<typeof createTimetable>;
+  readonly admissions: Admissions;
+}
+
+/** Returns the reconciler that takes a pod to its next stage, once that is due. */
+function podAdvancer({ client, clock, machines, lives, nodeCache, podCache, timetable, admissions }: Simulation) {
+  let addresses = 0;
+
+  const statusOn = (machine: Machine, pod: Pod, stage: Exclude<Stage, 'delete'>): PodStatus => {
+    const nowMs = clock.wallMs();
+    const rejection =
+      stage === 'ready' && admissions.admit(pod, nodeCache.get(machine.name) ?? nodeObject(machine, nowMs));
+    if (rejection) return { ...pod.status, phase: 'Failed', ...rejection };
+    const podIP = `10.${64 + ((addresses >> 16) & 63)}.${(addresses >> 8) & 255}.${addresses++ & 255}`;
+    return statusAfter(pod, stage, { hostIP: hostIpOf(machine.ordinal), podIP, nowMs });
+  };
+
+  return async (key: string, signal: AbortSignal): Promise<Requeue | void> => {
+    const pod = podCache.get(key);
+    const machine = machines.get(pod?.spec.nodeName ?? '');
+    if (!pod || !machine || !lives(machine.name)) return;
+    const next = timetable.nextOf(pod);
+    if (!next) return;
+    const { stage, inMs } = next;
+    if (inMs > 0) return { requeueAfterMs: inMs };
+    try {
+      if (stage === 'delete') {
+        const { name, namespace, uid = '' } = pod.metadata;
+        const deleteOptions = { gracePeriodSeconds: 0, preconditions: { uid } };
+        await client.resource(pods).delete({ name, namespace }, deleteOptions, { signal });
+        return;
+      }
+      const status = statusOn(machine, pod, stage);
+      await client.resource(pods).updateStatus({ ...pod, status }, { signal });
+    } catch (error) {
+      // The pod has changed or is gone. Its event will queue it again.
+      if (!isConflict(error) && !isNotFound(error)) throw error;
+    }
   };
 }
 

@@ -50,6 +50,7 @@ const unknown: Found = { type: 'unknown' };
 export function createZone(domain: string, records: ClusterRecords): Zone {
   const suffix = `.${domain}`;
   const nameServer = `ns.dns${suffix}`;
+  const { whole, part, reverse, placesOf } = serviceNames(suffix, records);
   const authority: Answer = {
     type: 'SOA',
     name: domain,
@@ -124,6 +125,11 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     const own = records.service('kube-system', 'kube-dns');
     return label === 'ns' ? addresses(question, own ? addressesOf(own) : []) : unknown;
   }
+}
+
+/** The answers about one Service: its own name, the names below it, and the reverse lookups of its addresses. */
+function serviceNames(suffix: string, records: ClusterRecords) {
+  return { whole, part, reverse, placesOf };
 
   function whole(service: Service, question: NameQuestion): Found {
     const { type, externalName = '' } = service.spec;

@@ -62,20 +62,7 @@ type Attempt =
   | { readonly type: 'failed'; readonly isFinal: boolean };
 
 export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): HttpProxy {
-  const agent = Object.assign(new Agent({ keepAlive: true }), {
-    getName: ({ pool, host, port }: ProxyTarget): string => `${pool} ${host}:${port}`,
-    createConnection(target: ProxyTarget, made: (error: Error | null, socket?: Socket) => void): void {
-      const over = new AbortController();
-      const timer = clock.after(connectTimeoutMs, () => over.abort(), { unref: true });
-      const dialing = target.dial({ host: target.host, port: Number(target.port) }, { signal: over.signal });
-      dialing
-        .finally(() => timer.cancel())
-        .then(
-          (socket) => made(null, socket),
-          (error: unknown) => made(error instanceof Error ? error : new Error(String(error))),
-        );
-    },
-  });
+  const agent = createDialingAgent(clock);
 
   const open = (target: ProxyTarget, request: Request, more: OutgoingHttpHeaders): ClientRequest => {
     const { method, url = '/' } = request;
@@ -124,33 +111,6 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     reject(response, 502, 'the Service did not respond');
   };
 
-  const passUpgrade = ([target, ...others]: readonly ProxyTarget[], upgrade: Upgrade): void => {
-    const { request, socket, head } = upgrade;
-    if (!target) return endWith(socket, '502 Bad Gateway');
-    const upstream = open(target, request, { connection: 'Upgrade', upgrade: request.headers.upgrade });
-    let isAnswered = false;
-    const abandon = (): void => void upstream.destroy();
-    socket.once('close', abandon);
-    upstream.once('upgrade', (answer, other: Socket, otherHead: Buffer) => {
-      socket.write(headOf(answer));
-      socket.write(otherHead);
-      other.write(head);
-      // Node's type leaves open what a server's connections are.
-      joinSockets(socket as Socket, other);
-    });
-    upstream.once('response', (answer) => {
-      socket.write(headOf(answer, { connection: 'close' }));
-      // The client may never end its side.
-      pipeline(answer, socket, () => socket.destroy());
-      isAnswered = true;
-    });
-    upstream.on('error', () => {
-      socket.removeListener('close', abandon);
-      if (!socket.destroyed && !isAnswered) passUpgrade(others, upgrade);
-    });
-    upstream.end();
-  };
-
   return {
     serve(request, response) {
       request.on('error', () => response.destroy());
@@ -165,7 +125,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       socket.on('error', () => socket.destroy());
       const targets = find(destinationOf(request));
       try {
-        if (targets) passUpgrade(twice(targets), { request, socket, head });
+        if (targets) passUpgrade(open, twice(targets), { request, socket, head });
         else endWith(socket, '404 Not Found');
       } catch (error) {
         // An old Node reads paths that it refuses to write, such as one with a tab.
@@ -267,4 +227,52 @@ function headOf(
     lines.push(`${name}: ${rawHeaders[i + 1]}`);
   }
   return [...lines, ...Object.entries(more).map(([name, value]) => `${name}: ${value}`), '', ''].join('\r\n');
+}
+
+/** An agent that connects through each target's `dial`, and reuses a connection only within the target's `pool`. */
+function createDialingAgent(clock: Clock): Agent {
+  return Object.assign(new Agent({ keepAlive: true }), {
+    getName: ({ pool, host, port }: ProxyTarget): string => `${pool} ${host}:${port}`,
+    createConnection(target: ProxyTarget, made: (error: Error | null, socket?: Socket) => void): void {
+      const over = new AbortController();
+      const timer = clock.after(connectTimeoutMs, () => over.abort(), { unref: true });
+      const dialing = target.dial({ host: target.host, port: Number(target.port) }, { signal: over.signal });
+      dialing
+        .finally(() => timer.cancel())
+        .then(
+          (socket) => made(null, socket),
+          (error: unknown) => made(error instanceof Error ? error : new Error(String(error))),
+        );
+    },
+  });
+}
+
+type OpenRequest = (target: ProxyTarget, request: Request, more: OutgoingHttpHeaders) => ClientRequest;
+
+/** Passes an upgrade request to the first target that answers, and joins the two connections. */
+function passUpgrade(open: OpenRequest, [target, ...others]: readonly ProxyTarget[], upgrade: Upgrade): void {
+  const { request, socket, head } = upgrade;
+  if (!target) return endWith(socket, '502 Bad Gateway');
+  const upstream = open(target, request, { connection: 'Upgrade', upgrade: request.headers.upgrade });
+  let isAnswered = false;
+  const abandon = (): void => void upstream.destroy();
+  socket.once('close', abandon);
+  upstream.once('upgrade', (answer, other: Socket, otherHead: Buffer) => {
+    socket.write(headOf(answer));
+    socket.write(otherHead);
+    other.write(head);
+    // Node's type leaves open what a server's connections are.
+    joinSockets(socket as Socket, other);
+  });
+  upstream.once('response', (answer) => {
+    socket.write(headOf(answer, { connection: 'close' }));
+    // The client may never end its side.
+    pipeline(answer, socket, () => socket.destroy());
+    isAnswered = true;
+  });
+  upstream.on('error', () => {
+    socket.removeListener('close', abandon);
+    if (!socket.destroyed && !isAnswered) passUpgrade(open, others, upgrade);
+  });
+  upstream.end();
 }

@@ -58,19 +58,10 @@ export function keepPolicies(
   ] as const;
   const [spaces, allPods, dns, ownNode] = others;
   const warn = warnOncePerPolicy(events);
-  const warnNotLoaded = (policy: NetworkPolicy, why: string): void =>
-    warn(
-      policy,
-      'NetworkPolicyNotLoaded',
-      `on node ${nodeName} the policy isolates its pods but allows nothing: ${why}`,
-    );
-  const tables = families.map((family) => {
-    const table = createPolicyTable(family, keeper);
-    const onRefused = (policy: NetworkPolicy, reason: string): void =>
-      warnNotLoaded(policy, `the kernel refused its rules (${reason}); make the policy smaller`);
-    return { family, table, loader: createPolicyLoader({ table, clock, onRefused, onRetryDue: () => schedule() }) };
-  });
-  const compiled = new Map<IpFamily, CompiledPolicies>();
+  const { tables, load } = createRuleLoader(
+    { nodeName, families, keeper, clock },
+    { warn, onRetryDue: () => schedule() },
+  );
   let isFollowing = false;
   let isStale = false;
   let isSettling = false;
@@ -106,21 +97,11 @@ export function keepPolicies(
   };
   const vacated = trackVacatedAddresses({ tables: sourceTables, onConntrackMissing, clock, logger });
 
-  const rewrite = async (): Promise<(address: Vacated) => boolean> => {
+  const rewrite = (): Promise<(address: Vacated) => boolean> => {
     const podCidrs = ownNode.list().flatMap(({ spec }) => spec.podCIDRs ?? []);
     const peers = [...dnsServersAsPods(dns.list()), ...allPods.list()];
     const input = { policies: known.list(), namespaces: spaces.list(), pods: peers, nodeName };
-    const before = [...compiled.values()];
-    for (const { family, loader } of tables) {
-      const next = await compilePolicies({ ...input, family }, compiled.get(family));
-      await loader.load(next, podCidrs);
-      compiled.set(family, next);
-      for (const { policy, allowance } of [...next.byNamespace.values()].flat())
-        if (!allowance) warnNotLoaded(policy, tooLarge);
-    }
-    let formerPeers: ReadonlySet<string> | undefined;
-    return ({ address, wasOnNode }) =>
-      input.policies.length > 0 && (wasOnNode || (formerPeers ??= peerAddresses(before)).has(address));
+    return load(input, podCidrs);
   };
   /** The changes that arrive during one rewrite cause only one more. */
   const settle = async (): Promise<void> => {
@@ -226,4 +207,42 @@ function dnsServersAsPods(slices: readonly EndpointSlice[]): readonly Pod[] {
         status: { podIP },
       }));
   });
+}
+
+/** Compiles the policies and loads them into the table of each IP family. */
+function createRuleLoader(
+  { nodeName, families, keeper, clock }: Pick<PoliciesOptions, 'nodeName' | 'families' | 'keeper' | 'clock'>,
+  { warn, onRetryDue }: { readonly warn: ReturnType<typeof warnOncePerPolicy>; readonly onRetryDue: () => void },
+) {
+  const warnNotLoaded = (policy: NetworkPolicy, why: string): void =>
+    warn(
+      policy,
+      'NetworkPolicyNotLoaded',
+      `on node ${nodeName} the policy isolates its pods but allows nothing: ${why}`,
+    );
+  const tables = families.map((family) => {
+    const table = createPolicyTable(family, keeper);
+    const onRefused = (policy: NetworkPolicy, reason: string): void =>
+      warnNotLoaded(policy, `the kernel refused its rules (${reason}); make the policy smaller`);
+    return { family, table, loader: createPolicyLoader({ table, clock, onRefused, onRetryDue }) };
+  });
+  const compiled = new Map<IpFamily, CompiledPolicies>();
+  /** Returns a function that tells whether the connections of a vacated address must be forgotten. */
+  const load = async (
+    input: Omit<Parameters<typeof compilePolicies>[0], 'family'>,
+    podCidrs: readonly string[],
+  ): Promise<(address: Vacated) => boolean> => {
+    const before = [...compiled.values()];
+    for (const { family, loader } of tables) {
+      const next = await compilePolicies({ ...input, family }, compiled.get(family));
+      await loader.load(next, podCidrs);
+      compiled.set(family, next);
+      for (const { policy, allowance } of [...next.byNamespace.values()].flat())
+        if (!allowance) warnNotLoaded(policy, tooLarge);
+    }
+    let formerPeers: ReadonlySet<string> | undefined;
+    return ({ address, wasOnNode }) =>
+      input.policies.length > 0 && (wasOnNode || (formerPeers ??= peerAddresses(before)).has(address));
+  };
+  return { tables, load };
 }
