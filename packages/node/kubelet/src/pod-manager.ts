@@ -85,8 +85,7 @@ export interface PodManager {
 
 export function createPodManager(options: PodManagerOptions): PodManager {
   const { nodeRuntime, client, node, podsDirectory, logsDirectory, admission, recordEvent, clock, logger } = options;
-  const { containers: runtime, dial, images, stats, fileOwners, plainProcesses, ignores, rejects } = nodeRuntime;
-  const ignoredAnnotations = images ? [] : imageAnnotations;
+  const { containers: runtime, dial, images, fileOwners, plainProcesses } = nodeRuntime;
   const { nodeName } = node;
   const { csi } = options;
 
@@ -103,79 +102,21 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     isTenantPod: async (pod, signal) => (await readEnforcedLevel(client, pod, signal)) !== undefined,
     recordEvent,
   });
-  const configs = createRuntimeConfigs({
-    ...options,
-    services,
-    plainProcesses,
-    keptLayers: nodeRuntime.keepsLayers === true ? keptLayers : undefined,
-  });
   const cleanup = createPodCleanup({ runtime, directories, csi, keptLayers, logsDirectory });
   const targets = createTargetChecks({ ...options, services, pods: (): readonly Pod[] => dispatcher.list() });
   const runHook = hookRunner({ runtime, dial, targets, clock });
-  const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
-  const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent, awaitPolicies });
-  const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
-  // The Services are synced by now: the container's environment has waited for them.
-  const clashesOf = (pod: Pod, container: Container): readonly string[] =>
-    nodeRuntime.podsHaveOwnPorts ? [] : portClashes({ pod, container, services: services.list() });
   const createStops = (signal: AbortSignal): ContainerStops =>
     createContainerStops({ runtime, runHook, recordEvent, clock, logger }, signal);
 
-  const createParts = ({ stopped, unwanted, probeListener, wake, reportStatus }: WorkerHandle): PodParts => {
-    const prober = createProber({ runtime, dial, targets, clock, ...probeListener });
-    const stops = createStops(stopped);
-    const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
-    const mountsImages = nodeRuntime.mountsImages === true;
-    const volumes = createPodVolumes(
-      {
-        client,
-        configWatches,
-        csi,
-        metrics: options.metrics.volumes,
-        tokens,
-        directories,
-        localMounts: options.localMounts,
-        fileOwners,
-        mountsImages,
-        node,
-        clock,
-      },
-      wake,
-    );
-    const resizer = createResizer({ runtime, stats, rejectionOf: admission.admitResize });
-    const puller = createImagePuller({
-      images,
-      sharedImages: options.sharedImages,
-      client,
-      targets,
-      recordEvent,
-      clock,
-    });
-    const startContainer = containerStarter({
-      runtime,
-      configs,
-      puller: withHostPrograms(puller, hostPrograms),
-      volumePuller: puller,
-      stops,
-      runHook,
-      recordEvent,
-      portClashes: clashesOf,
-    });
-    const fieldChecks = createFieldChecks({ ignores, rejects, ignoredAnnotations, recordEvent });
-    const steps = { fieldChecks, volumes, startSandbox, startContainer, resizer, stops };
-    const sync = createContainerSync(steps, {
-      runtime,
-      prober,
-      recordEvent,
-      clock,
-      logger,
-      signal: unwanted,
-      wake,
-      reportStatus,
-    });
-    const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, clock });
-    return { prober, stops, volumes, sync, statusOf };
-  };
+  const createParts = podPartsFactory(options, {
+    directories,
+    services,
+    configWatches,
+    keptLayers,
+    targets,
+    runHook,
+    createStops,
+  });
   const pullsImages = images !== undefined;
   const createWorker = (pod: Pod): PodWorker =>
     new PodWorker(pod, {
@@ -241,5 +182,92 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       // The runtime fails if the cluster namespaces died with a killed `flotilla up`. Free the memory in that case too.
       return endAll([() => stopAllPods(specs, { runtime, clock, kill, createStops }), freeMemory]);
     },
+  };
+}
+
+/** The parts that all pods of the node share. */
+interface SharedParts {
+  readonly directories: ReturnType<typeof openPodDirectories>;
+  readonly services: ReturnType<typeof createServiceCache>;
+  readonly configWatches: ReturnType<typeof createConfigWatches>;
+  readonly keptLayers: ReturnType<typeof createKeptLayers>;
+  readonly targets: ReturnType<typeof createTargetChecks>;
+  readonly runHook: ReturnType<typeof hookRunner>;
+  readonly createStops: (signal: AbortSignal) => ContainerStops;
+}
+
+/** Returns the function that assembles the parts of one pod's worker. */
+function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
+  const { nodeRuntime, client, node, podsDirectory, admission, csi, recordEvent, clock, logger } = options;
+  const { containers: runtime, dial, images, stats, fileOwners, plainProcesses, ignores, rejects } = nodeRuntime;
+  const { directories, services, configWatches, keptLayers, targets, runHook, createStops } = shared;
+  const ignoredAnnotations = images ? [] : imageAnnotations;
+  const configs = createRuntimeConfigs({
+    ...options,
+    services,
+    plainProcesses,
+    keptLayers: nodeRuntime.keepsLayers === true ? keptLayers : undefined,
+  });
+  const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
+  const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent, awaitPolicies });
+  const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
+  // The Services are synced by now: the container's environment has waited for them.
+  const clashesOf = (pod: Pod, container: Container): readonly string[] =>
+    nodeRuntime.podsHaveOwnPorts ? [] : portClashes({ pod, container, services: services.list() });
+
+  return ({ stopped, unwanted, probeListener, wake, reportStatus }: WorkerHandle): PodParts => {
+    const prober = createProber({ runtime, dial, targets, clock, ...probeListener });
+    const stops = createStops(stopped);
+    const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
+    const mountsImages = nodeRuntime.mountsImages === true;
+    const volumes = createPodVolumes(
+      {
+        client,
+        configWatches,
+        csi,
+        metrics: options.metrics.volumes,
+        tokens,
+        directories,
+        localMounts: options.localMounts,
+        fileOwners,
+        mountsImages,
+        node,
+        clock,
+      },
+      wake,
+    );
+    const resizer = createResizer({ runtime, stats, rejectionOf: admission.admitResize });
+    const puller = createImagePuller({
+      images,
+      sharedImages: options.sharedImages,
+      client,
+      targets,
+      recordEvent,
+      clock,
+    });
+    const startContainer = containerStarter({
+      runtime,
+      configs,
+      puller: withHostPrograms(puller, hostPrograms),
+      volumePuller: puller,
+      stops,
+      runHook,
+      recordEvent,
+      portClashes: clashesOf,
+    });
+    const fieldChecks = createFieldChecks({ ignores, rejects, ignoredAnnotations, recordEvent });
+    const steps = { fieldChecks, volumes, startSandbox, startContainer, resizer, stops };
+    const sync = createContainerSync(steps, {
+      runtime,
+      prober,
+      recordEvent,
+      clock,
+      logger,
+      signal: unwanted,
+      wake,
+      reportStatus,
+    });
+    const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, clock });
+    return { prober, stops, volumes, sync, statusOf };
   };
 }

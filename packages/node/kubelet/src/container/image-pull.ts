@@ -89,39 +89,11 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     return { retry };
   };
 
-  /** Tries each matching credential until the registry accepts one. */
-  const pullWith = async (service: ImageService, request: PullRequest): Promise<string> => {
-    const { container, sandboxConfig, signal } = request;
-    const image = { image: container.image ?? '' };
-    if (request.shared && sharedImages) {
-      const shared = { digest: request.shared.digest, servers: await sharedImages.servers() };
-      return (await service.pullImage({ image, shared }, { signal })).image_ref;
-    }
-    const secrets = await readPullSecrets(options, request.pod, signal);
-    const found = credentialsFor(parseImageName(image.image), [...secrets, ownCredentials()]);
-    const credentials: readonly (AuthConfig | undefined)[] = found.length > 0 ? found : [undefined];
-    const check = await options.targets.forPulls(request.pod, signal);
-    let failure: unknown;
-    for (const auth of credentials) {
-      try {
-        const pulled = await service.pullImage(
-          { image, sandbox_config: sandboxConfig, ...(auth && { auth }), ...(check && { check }) },
-          { signal },
-        );
-        return pulled.image_ref;
-      } catch (error) {
-        failure = auth ? withoutCredentials(error, auth) : error;
-        if (signal.aborted || codeOf(error) !== 'IMAGE_PULL_FAILED') break;
-      }
-    }
-    throw failure;
-  };
-
   const pullNow = async (service: ImageService, request: PullRequest): Promise<ImageOutcome> => {
     const { pod, container } = request;
     recordEvent(pod, { type: 'Normal', reason: 'Pulling', message: `Pulling image "${container.image}"` });
     const startedAtMs = clock.monotonicMs();
-    const imageRef = await pullWith(service, request);
+    const imageRef = await pullWith(options, service, request);
     const seconds = ((clock.monotonicMs() - startedAtMs) / 1000).toFixed(3);
     const { image } = await service.imageStatus({ image: { image: imageRef }, verbose: needsDockerSettings(pod) });
     const size = image ? ` Image size: ${image.size} bytes.` : '';
@@ -246,4 +218,33 @@ async function readPullSecrets(
     recordEvent(pod, { type: 'Warning', reason: 'FailedToRetrieveImagePullSecret', message });
   }
   return found;
+}
+
+/** Tries each matching credential until the registry accepts one. */
+async function pullWith(options: ImagePullerOptions, service: ImageService, request: PullRequest): Promise<string> {
+  const { sharedImages } = options;
+  const { container, sandboxConfig, signal } = request;
+  const image = { image: container.image ?? '' };
+  if (request.shared && sharedImages) {
+    const shared = { digest: request.shared.digest, servers: await sharedImages.servers() };
+    return (await service.pullImage({ image, shared }, { signal })).image_ref;
+  }
+  const secrets = await readPullSecrets(options, request.pod, signal);
+  const found = credentialsFor(parseImageName(image.image), [...secrets, ownCredentials()]);
+  const credentials: readonly (AuthConfig | undefined)[] = found.length > 0 ? found : [undefined];
+  const check = await options.targets.forPulls(request.pod, signal);
+  let failure: unknown;
+  for (const auth of credentials) {
+    try {
+      const pulled = await service.pullImage(
+        { image, sandbox_config: sandboxConfig, ...(auth && { auth }), ...(check && { check }) },
+        { signal },
+      );
+      return pulled.image_ref;
+    } catch (error) {
+      failure = auth ? withoutCredentials(error, auth) : error;
+      if (signal.aborted || codeOf(error) !== 'IMAGE_PULL_FAILED') break;
+    }
+  }
+  throw failure;
 }

@@ -63,49 +63,13 @@ export function createPluginRegistry(options: PluginRegistryOptions): PluginRegi
     markScanned = resolve;
   });
 
-  const warn = (socket: Socket, error: unknown): void =>
-    logger.warn('failed to register a plugin', { socket: socket.path, reason: messageOf(error) });
-  const notify = (socket: Socket, error: unknown, signal: AbortSignal): Promise<unknown> =>
-    withService(socket.path, registrationService, (plugin) => {
-      const status = error === undefined ? { plugin_registered: true } : { error: messageOf(error) };
-      return plugin.NotifyRegistrationStatus(status, { signal, timeoutMs: registrationTimeoutMs });
-    });
+  const { notify, greet, update } = pluginProtocol(options);
 
   const publish = async (node: Node, next: readonly Plugin[], signal: AbortSignal): Promise<void> => {
     const drivers = [...new Map(next.map(({ info }) => [info.name, info])).values()];
     const wanted = [node.metadata.uid, drivers];
     if (!deepEqual(wanted, written)) await writeDrivers(client, { node, drivers }, signal);
     written = wanted;
-  };
-
-  /** Returns undefined for a plugin that can't be registered now. */
-  const greet = async (socket: Socket, node: Node, signal: AbortSignal): Promise<Plugin | undefined> => {
-    try {
-      const limits = { signal, timeoutMs: registrationTimeoutMs };
-      const hello = await withService(socket.path, registrationService, (plugin) => plugin.GetInfo({}, limits));
-      try {
-        checkPlugin(hello);
-        const driver = createDriverClient((hello.endpoint || socket.path).replace(/^unix:(\/\/)?/, ''), signal);
-        const described = await describe(options, { name: hello.name, driver, signal });
-        checkTopology(described.info, node);
-        return { socket, client: driver, ...described };
-      } catch (error) {
-        await notify(socket, error, signal);
-        throw error;
-      }
-    } catch (error) {
-      if (!signal.aborted) warn(socket, error);
-      return undefined;
-    }
-  };
-
-  const update = async (plugin: Plugin, signal: AbortSignal): Promise<Plugin> => {
-    const { socket, info, client: driver, askAtMs } = plugin;
-    if (clock.monotonicMs() < askAtMs) return plugin;
-    const described = await describe(options, { name: info.name, driver, signal }).catch((error: unknown) =>
-      warn(socket, error),
-    );
-    return described ? { ...plugin, ...described } : plugin;
   };
 
   /** Returns true if every socket is registered. */
@@ -232,4 +196,48 @@ async function describe(
     info: { name, nodeId: answer.node_id, maxVolumes: clampInteger(answer.max_volumes_per_node), topology },
     askAtMs: clock.monotonicMs() + (object?.spec.nodeAllocatableUpdatePeriodSeconds ?? Infinity) * 1000,
   };
+}
+
+/** The kubelet's calls to one plugin: its registration, the outcome of that, and later updates of its description. */
+function pluginProtocol(options: PluginRegistryOptions) {
+  const { clock, logger } = options;
+  const warn = (socket: Socket, error: unknown): void =>
+    logger.warn('failed to register a plugin', { socket: socket.path, reason: messageOf(error) });
+  const notify = (socket: Socket, error: unknown, signal: AbortSignal): Promise<unknown> =>
+    withService(socket.path, registrationService, (plugin) => {
+      const status = error === undefined ? { plugin_registered: true } : { error: messageOf(error) };
+      return plugin.NotifyRegistrationStatus(status, { signal, timeoutMs: registrationTimeoutMs });
+    });
+
+  /** Returns undefined for a plugin that can't be registered now. */
+  const greet = async (socket: Socket, node: Node, signal: AbortSignal): Promise<Plugin | undefined> => {
+    try {
+      const limits = { signal, timeoutMs: registrationTimeoutMs };
+      const hello = await withService(socket.path, registrationService, (plugin) => plugin.GetInfo({}, limits));
+      try {
+        checkPlugin(hello);
+        const driver = createDriverClient((hello.endpoint || socket.path).replace(/^unix:(\/\/)?/, ''), signal);
+        const described = await describe(options, { name: hello.name, driver, signal });
+        checkTopology(described.info, node);
+        return { socket, client: driver, ...described };
+      } catch (error) {
+        await notify(socket, error, signal);
+        throw error;
+      }
+    } catch (error) {
+      if (!signal.aborted) warn(socket, error);
+      return undefined;
+    }
+  };
+
+  const update = async (plugin: Plugin, signal: AbortSignal): Promise<Plugin> => {
+    const { socket, info, client: driver, askAtMs } = plugin;
+    if (clock.monotonicMs() < askAtMs) return plugin;
+    const described = await describe(options, { name: info.name, driver, signal }).catch((error: unknown) =>
+      warn(socket, error),
+    );
+    return described ? { ...plugin, ...described } : plugin;
+  };
+
+  return { notify, greet, update };
 }

@@ -85,7 +85,6 @@ export function createEvictions(options: EvictionsOptions): Evictions {
   const pressure = settings && new Pressure(settings);
   let conditions: ReadonlySet<PressureCondition> = new Set();
   let hasFreedDisk = false;
-  let measureLimitsAtMs = 0;
   let readContainersAtMs = 0;
 
   const evict = async ({ pod, message, graceSeconds, isDisruption }: Eviction): Promise<void> => {
@@ -95,21 +94,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     await Promise.race([terminated, sleep(clock, terminationTimeoutMs, timeout.signal)]).finally(() => timeout.abort());
   };
 
-  const enforceStorageLimits = async (active: readonly ActivePod[]): Promise<boolean> => {
-    const beganMs = clock.monotonicMs();
-    if (beganMs < measureLimitsAtMs) return false;
-    const broken: Eviction[] = [];
-    // A container that writes and exits between two checks must not escape them.
-    for (const pod of options.pods().filter((one) => hasStorageLimit(one) && !isCritical(one) && !isFinished(one))) {
-      const containers = active.find((one) => one.pod.metadata.uid === pod.metadata.uid)?.containers ?? [];
-      const message = brokenLimit(pod, await podDiskOf(disk, pod, containers));
-      if (message !== undefined) broken.push({ pod, message, graceSeconds: hardGraceSeconds, isDisruption: false });
-    }
-    const endedMs = clock.monotonicMs();
-    measureLimitsAtMs = endedMs + Math.min(measuringPauseFactor * (endedMs - beganMs), measuringPauseMaxMs);
-    await Promise.all(broken.map(evict));
-    return broken.length > 0;
-  };
+  const enforceStorageLimits = storageLimitEnforcer(options, evict);
 
   /** Frees some of the scarce resource. Returns the milliseconds until the next check. */
   const reclaim = async (
@@ -181,15 +166,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
         }
       });
     },
-    rejectionOf(pod) {
-      // A pod that already runs is not rejected just because the kubelet was restarted.
-      if (conditions.size === 0 || pod.status?.startTime !== undefined || isCritical(pod)) return undefined;
-      const isOnlyMemory = conditions.size === 1 && conditions.has('MemoryPressure');
-      const taint = { key: 'node.kubernetes.io/memory-pressure', effect: 'NoSchedule' };
-      const isUsed = qosClassOf(pod.spec) !== 'BestEffort' || tolerates(pod.spec.tolerations ?? [], taint);
-      if (isOnlyMemory && isUsed) return undefined;
-      return { reason, message: `The node had condition: [${[...conditions].join(' ')}]. ` };
-    },
+    rejectionOf: (pod) => rejectUnderPressure(pod, conditions),
   };
 }
 
@@ -212,4 +189,38 @@ async function measured(disk: PodDiskOptions, active: ActivePod, resource: Starv
       return { ...active, used: use.total.bytes, usedBy: (name) => use.containers.get(name)?.bytes };
     }
   }
+}
+
+/** Returns a function that evicts the pods which exceed their storage limits, and tells whether there were any. */
+function storageLimitEnforcer(options: EvictionsOptions, evict: (eviction: Eviction) => Promise<void>) {
+  const { disk, clock } = options;
+  let measureLimitsAtMs = 0;
+  return async (active: readonly ActivePod[]): Promise<boolean> => {
+    const beganMs = clock.monotonicMs();
+    if (beganMs < measureLimitsAtMs) return false;
+    const broken: Eviction[] = [];
+    // A container that writes and exits between two checks must not escape them.
+    for (const pod of options.pods().filter((one) => hasStorageLimit(one) && !isCritical(one) && !isFinished(one))) {
+      const containers = active.find((one) => one.pod.metadata.uid === pod.metadata.uid)?.containers ?? [];
+      const message = brokenLimit(pod, await podDiskOf(disk, pod, containers));
+      if (message !== undefined) broken.push({ pod, message, graceSeconds: hardGraceSeconds, isDisruption: false });
+    }
+    const endedMs = clock.monotonicMs();
+    measureLimitsAtMs = endedMs + Math.min(measuringPauseFactor * (endedMs - beganMs), measuringPauseMaxMs);
+    await Promise.all(broken.map(evict));
+    return broken.length > 0;
+  };
+}
+
+function rejectUnderPressure(
+  pod: Pod,
+  conditions: ReadonlySet<PressureCondition>,
+): ReturnType<Evictions['rejectionOf']> {
+  // A pod that already runs is not rejected just because the kubelet was restarted.
+  if (conditions.size === 0 || pod.status?.startTime !== undefined || isCritical(pod)) return undefined;
+  const isOnlyMemory = conditions.size === 1 && conditions.has('MemoryPressure');
+  const taint = { key: 'node.kubernetes.io/memory-pressure', effect: 'NoSchedule' };
+  const isUsed = qosClassOf(pod.spec) !== 'BestEffort' || tolerates(pod.spec.tolerations ?? [], taint);
+  if (isOnlyMemory && isUsed) return undefined;
+  return { reason, message: `The node had condition: [${[...conditions].join(' ')}]. ` };
 }

@@ -178,15 +178,16 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
       await Promise.all(loops);
     },
   };
+}
 
-  function judge(state: ProbeState, kind: ProbeKind, success: boolean): boolean {
-    const before = { ...state };
-    if (kind === 'Readiness') state.ready = success;
-    else if (!success) state.failure = kind;
-    else if (kind === 'Startup') {
-      state.started = true;
-      state.ready ||= state.readyOnceStarted;
-    }
-    return before.ready !== state.ready || before.failure !== state.failure || before.started !== state.started;
+/** Applies a probe's verdict to the container's state. Returns true if the state has changed. */
+function judge(state: ProbeState, kind: ProbeKind, success: boolean): boolean {
+  const before = { ...state };
+  if (kind === 'Readiness') state.ready = success;
+  else if (!success) state.failure = kind;
+  else if (kind === 'Startup') {
+    state.started = true;
+    state.ready ||= state.readyOnceStarted;
   }
+  return before.ready !== state.ready || before.failure !== state.failure || before.started !== state.started;
 }

@@ -75,8 +75,8 @@ function isConfidential({ sources }: ProjectedVolumeSource): boolean {
 
 /** @param changed called when `refresh` has work to do */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
-  const { client, configWatches, csi, tokens, directories, fileOwners, mountsImages, node, clock } = options;
-  const objects = new Map<string, Followed>();
+  const { client, csi, tokens, directories, fileOwners, mountsImages, node, clock } = options;
+  const objects = followConfigObjects(options, changed);
   /** Names of the volumes that were given to the pod's `fsGroup`. */
   const given = new Set<string>();
   /** The pod whose files were written last. */
@@ -85,29 +85,6 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
   let isWaiting = false;
   /** Renewed for each pass over the volumes. */
   let spend = projectionBudget();
-
-  /**
-   * The watch begins before the first read, so that no change is missed; the watch also reports when an absent object
-   * appears.
-   */
-  const follow = (name: ConfigObjectName): Followed => {
-    const followed: Followed = { current: undefined, isRead: false, seenRevision: 0, leave: () => undefined };
-    objects.set(`${name.kind}/${name.name}`, followed);
-    followed.leave = configWatches.follow(name, (revision) => {
-      if (revision === undefined) followed.isRead = false;
-      followed.seenRevision = revision === undefined ? 0 : revisionOf(revision);
-      if (isStale(followed)) changed();
-    });
-    return followed;
-  };
-
-  const read = async (name: ConfigObjectName, signal: AbortSignal): Promise<ConfigObject | undefined> => {
-    const followed = objects.get(`${name.kind}/${name.name}`) ?? follow(name);
-    if (!isStale(followed)) return followed.current;
-    followed.current = await readConfigObject(client, name, signal);
-    followed.isRead = true;
-    return followed.current;
-  };
 
   const writeFiles = async (
     pod: Pod,
@@ -121,18 +98,10 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       pod,
       spend,
       placement: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },
-      read: (object) => read(object, signal),
+      read: (object) => objects.read(object, signal),
       token: async (wanted) => (await tokens.get(pod, wanted, signal)).text,
     });
-    const group = pod.spec.securityContext?.fsGroup;
-    await writeFilesAtOnce(path, files, {
-      nowMs: clock.wallMs(),
-      async prepare(directory) {
-        if (!fileOwners) return;
-        await giveToUsers(fileOwners, directory, files);
-        if (group !== undefined) await giveToGroup(fileOwners, { path: directory, group, readOnly: true });
-      },
-    });
+    await writeOwnedFiles({ fileOwners, clock }, { pod, path, files });
     return path;
   };
 
@@ -169,16 +138,6 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     return options.metrics.mount(identityOf(pod).uid, resolved, () => prepareVolume(pod, resolved, signal));
   };
 
-  const named = async (name: string, signal: AbortSignal, path: Promise<string>): Promise<string> => {
-    try {
-      return await path;
-    } catch (error) {
-      if (signal.aborted) throw error;
-      const message = `MountVolume.SetUp failed for volume "${name}" : ${messageOf(error)}`;
-      throw new OperatingError('MOUNT_FAILED', message, { cause: error });
-    }
-  };
-
   return {
     async prepare(pod, signal) {
       const paths = new Map<string, string>();
@@ -198,7 +157,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     async refresh(pod, signal) {
       if (!isWaiting) csi.refresh(pod);
       const untilRenewalMs = (): number => Math.max(0, tokens.renewAtMs() - clock.wallMs());
-      const isCurrent = pod === written && ![...objects.values()].some(isStale);
+      const isCurrent = pod === written && !objects.isAnyStale();
       if (isWaiting || (isCurrent && untilRenewalMs() > 0)) return untilRenewalMs();
       spend = projectionBudget();
       for (const volume of pod.spec.volumes ?? []) {
@@ -213,9 +172,70 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       options.localMounts.release(pod);
       return csi.tearDown(identityOf(pod).uid);
     },
-    close() {
+    close: objects.close,
+  };
+}
+
+/** Reads the ConfigMaps and Secrets of one pod, each again only after its watch has reported a change. */
+function followConfigObjects({ client, configWatches }: PodVolumesOptions, changed: () => void) {
+  const objects = new Map<string, Followed>();
+
+  /**
+   * The watch begins before the first read, so that no change is missed; the watch also reports when an absent object
+   * appears.
+   */
+  const follow = (name: ConfigObjectName): Followed => {
+    const followed: Followed = { current: undefined, isRead: false, seenRevision: 0, leave: () => undefined };
+    objects.set(`${name.kind}/${name.name}`, followed);
+    followed.leave = configWatches.follow(name, (revision) => {
+      if (revision === undefined) followed.isRead = false;
+      followed.seenRevision = revision === undefined ? 0 : revisionOf(revision);
+      if (isStale(followed)) changed();
+    });
+    return followed;
+  };
+
+  const read = async (name: ConfigObjectName, signal: AbortSignal): Promise<ConfigObject | undefined> => {
+    const followed = objects.get(`${name.kind}/${name.name}`) ?? follow(name);
+    if (!isStale(followed)) return followed.current;
+    followed.current = await readConfigObject(client, name, signal);
+    followed.isRead = true;
+    return followed.current;
+  };
+
+  return {
+    read,
+    isAnyStale: (): boolean => [...objects.values()].some(isStale),
+    close(): void {
       for (const { leave } of objects.values()) leave();
       objects.clear();
     },
   };
+}
+
+/** Writes the files of a projected volume, and gives them to their users and to the pod's `fsGroup`. */
+async function writeOwnedFiles(
+  { fileOwners, clock }: Pick<PodVolumesOptions, 'fileOwners' | 'clock'>,
+  { pod, path, files }: { pod: Pod; path: string; files: Awaited<ReturnType<typeof projectedFiles>> },
+): Promise<void> {
+  const group = pod.spec.securityContext?.fsGroup;
+  await writeFilesAtOnce(path, files, {
+    nowMs: clock.wallMs(),
+    async prepare(directory) {
+      if (!fileOwners) return;
+      await giveToUsers(fileOwners, directory, files);
+      if (group !== undefined) await giveToGroup(fileOwners, { path: directory, group, readOnly: true });
+    },
+  });
+}
+
+/** Turns a failure into the OperatingError `MOUNT_FAILED`, which names the volume. */
+async function named(name: string, signal: AbortSignal, path: Promise<string>): Promise<string> {
+  try {
+    return await path;
+  } catch (error) {
+    if (signal.aborted) throw error;
+    const message = `MountVolume.SetUp failed for volume "${name}" : ${messageOf(error)}`;
+    throw new OperatingError('MOUNT_FAILED', message, { cause: error });
+  }
 }

@@ -61,7 +61,6 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
   const ownPrefix = `${scratchPrefix}${randomBytes(4).toString('hex')}_`;
   let scratchCount = 0;
   const scratchPath = (): string => join(root, `${ownPrefix}${scratchCount++}`);
-  const uploads = new Map<string, Upload>();
   const entries = (): readonly string[] => (existsSync(root) ? readdirSync(root) : []);
 
   const pathOf = (directory: string): string => {
@@ -74,46 +73,7 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
     return path;
   };
 
-  const begin = (directory: string): Upload => {
-    if (existsSync(pathOf(directory))) throw failure(`the directory ${directory} exists already`);
-    const [path, abort] = [scratchPath(), new AbortController()];
-    mkdirSync(root, { recursive: true, mode: 0o700 });
-    mkdirSync(path);
-    // Containers run as users of their own. An entry for `.` overrides this.
-    chmodSync(path, 0o777);
-    const tar = unpackTree(path, abort.signal);
-    const upload = { path, tar, hash: createHash('sha256'), abort, receivedBytes: 0, idleTimer: undefined };
-    uploads.set(directory, upload);
-    return upload;
-  };
-
-  const stop = ({ abort, idleTimer }: Upload): void => {
-    idleTimer?.cancel();
-    abort.abort();
-  };
-  closed.addEventListener('abort', () => uploads.forEach(stop), { once: true });
-
-  const discard = async (directory: string): Promise<void> => {
-    const upload = uploads.get(directory);
-    if (!upload) return;
-    uploads.delete(directory);
-    stop(upload);
-    await upload.tar.ended;
-    await removeTree(upload.path);
-  };
-
-  /** Runs a step of an upload, which is discarded if the step fails. */
-  const advance = async <T>(directory: string, step: (upload: Upload) => Promise<T>): Promise<T> => {
-    const upload = uploads.get(directory);
-    if (!upload) throw failure('the upload has ended, because it was idle or the kubelet has restarted');
-    upload.idleTimer?.cancel();
-    try {
-      return await step(upload);
-    } catch (error) {
-      await discard(directory);
-      throw error;
-    }
-  };
+  const { uploads, begin, discard, advance } = trackUploads({ root, closed, pathOf, scratchPath });
 
   return {
     list: () => ({
@@ -194,4 +154,61 @@ async function sendArchive(
     await send(chunk);
   }
   return { sha256: hash.digest('hex'), changes };
+}
+
+interface UploadOptions {
+  readonly root: string;
+  /** Stops all uploads when it is aborted. */
+  readonly closed: AbortSignal;
+  readonly pathOf: (directory: string) => string;
+  /** Returns an unused path below `root`. */
+  readonly scratchPath: () => string;
+}
+
+/** The uploads in progress, by the name of their directory. Each unpacks into a scratch directory. */
+function trackUploads({ root, closed, pathOf, scratchPath }: UploadOptions) {
+  const uploads = new Map<string, Upload>();
+
+  const begin = (directory: string): Upload => {
+    if (existsSync(pathOf(directory))) throw failure(`the directory ${directory} exists already`);
+    const [path, abort] = [scratchPath(), new AbortController()];
+    mkdirSync(root, { recursive: true, mode: 0o700 });
+    mkdirSync(path);
+    // Containers run as users of their own. An entry for `.` overrides this.
+    chmodSync(path, 0o777);
+    const tar = unpackTree(path, abort.signal);
+    const upload = { path, tar, hash: createHash('sha256'), abort, receivedBytes: 0, idleTimer: undefined };
+    uploads.set(directory, upload);
+    return upload;
+  };
+
+  const stop = ({ abort, idleTimer }: Upload): void => {
+    idleTimer?.cancel();
+    abort.abort();
+  };
+  closed.addEventListener('abort', () => uploads.forEach(stop), { once: true });
+
+  const discard = async (directory: string): Promise<void> => {
+    const upload = uploads.get(directory);
+    if (!upload) return;
+    uploads.delete(directory);
+    stop(upload);
+    await upload.tar.ended;
+    await removeTree(upload.path);
+  };
+
+  /** Runs a step of an upload, which is discarded if the step fails. */
+  const advance = async <T>(directory: string, step: (upload: Upload) => Promise<T>): Promise<T> => {
+    const upload = uploads.get(directory);
+    if (!upload) throw failure('the upload has ended, because it was idle or the kubelet has restarted');
+    upload.idleTimer?.cancel();
+    try {
+      return await step(upload);
+    } catch (error) {
+      await discard(directory);
+      throw error;
+    }
+  };
+
+  return { uploads, begin, discard, advance };
 }

@@ -64,9 +64,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   const { runtime, prober, recordEvent, clock, logger, signal, wake, reportStatus } = options;
   const backoff = createRestartBackoff();
   const waiting = new Map<string, Waiting>();
-  /** Container name → the attempt whose back-off was reported in an event. */
-  const noted = new Map<string, string>();
-
+  const noteBackoff = backoffReporter(recordEvent, backoff, waiting);
   /** IDs of the containers that were stopped for a restart. The restart policy ignores their exit codes. */
   const replaced = new Set<string>();
 
@@ -84,19 +82,6 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
         await sleep(clock, retryMs, signal);
       })
       .finally(wake);
-  };
-
-  const noteBackoff = (pod: Pod, { waits }: PodPlan, view: PodView): void => {
-    const { namespace, name, uid } = identityOf(pod);
-    for (const container of waits.keys()) {
-      const about = `restarting failed container=${container} pod=${name}_${namespace}(${uid})`;
-      const message = `back-off ${backoff.delayMs(container) / 1000}s ${about}`;
-      waiting.set(container, { reason: 'CrashLoopBackOff', message });
-      const [latest] = attemptsOf(view, container);
-      if (!latest || noted.get(container) === latest.id) continue;
-      noted.set(container, latest.id);
-      recordEvent(pod, { type: 'Warning', reason: 'BackOff', message: `Back-off ${about}` });
-    }
   };
 
   /** Returns the plan without the containers that use unsupported fields. */
@@ -178,4 +163,27 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
 function failedProbe(container: Container, why: ContainerReplacement['why']): Probe | undefined {
   if (why === 'Startup') return container.startupProbe;
   return why === 'Liveness' ? container.livenessProbe : undefined;
+}
+
+/** Returns a function that marks the containers in back-off as waiting, with one event for each attempt. */
+function backoffReporter(
+  recordEvent: ContainerSyncOptions['recordEvent'],
+  backoff: ReturnType<typeof createRestartBackoff>,
+  waiting: Map<string, Waiting>,
+) {
+  /** Container name → the attempt whose back-off was reported in an event. */
+  const noted = new Map<string, string>();
+
+  return (pod: Pod, { waits }: PodPlan, view: PodView): void => {
+    const { namespace, name, uid } = identityOf(pod);
+    for (const container of waits.keys()) {
+      const about = `restarting failed container=${container} pod=${name}_${namespace}(${uid})`;
+      const message = `back-off ${backoff.delayMs(container) / 1000}s ${about}`;
+      waiting.set(container, { reason: 'CrashLoopBackOff', message });
+      const [latest] = attemptsOf(view, container);
+      if (!latest || noted.get(container) === latest.id) continue;
+      noted.set(container, latest.id);
+      recordEvent(pod, { type: 'Warning', reason: 'BackOff', message: `Back-off ${about}` });
+    }
+  };
 }

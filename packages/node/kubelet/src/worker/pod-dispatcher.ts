@@ -51,7 +51,7 @@ const housekeepingMs = 10_000;
 const orphanGraceSeconds = 1;
 
 export function createPodDispatcher(options: PodDispatcherOptions): PodDispatcher {
-  const { nodeName, client, runtime, statuses, cleanup, clock, logger, createWorker, mirrorChanged } = options;
+  const { nodeName, client, runtime, statuses, clock, logger, createWorker, mirrorChanged } = options;
   const informer: Informer<Pod> = createInformer(client, pods, {
     fieldSelector: `spec.nodeName=${nodeName}`,
     clock,
@@ -99,29 +99,13 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
     mirrorChanged();
   };
 
-  /** Stops all orphaned pods at once, with a short grace period: nobody is waiting for them. */
-  const stopOrphans = async (): Promise<void> => {
-    const { items } = await options.metrics.timeRelist(() => runtime.listPodSandbox({}));
-    const known = new Set([...informer.list(), ...(statics ?? [])].map((pod) => identityOf(pod).uid));
-    const orphans = items.filter(({ metadata }) => !known.has(metadata.uid) && !workers.has(metadata.uid));
-    await Promise.all(
-      orphans.map(async ({ id, metadata }) => {
-        logger.info('stopping an orphaned pod', {
-          pod: metadata.name,
-          namespace: metadata.namespace,
-        });
-        await stopSandbox(runtime, id, orphanGraceSeconds);
-        await runtime.removePodSandbox({ pod_sandbox_id: id });
-      }),
-    );
-    // Until the manifests are read, it is unknown which static pods are still wanted.
-    if (statics) await cleanup.removeOrphanedFiles((uid) => !known.has(uid) && !workers.has(uid));
-  };
-
+  const wanted = { informer, statics: () => statics, workers };
   const housekeep = async (signal: AbortSignal): Promise<void> => {
     await informer.waitForSync(signal);
     while (!signal.aborted) {
-      await stopOrphans().catch((error: unknown) => logger.warn('housekeeping failed', { reason: messageOf(error) }));
+      await stopOrphans(options, wanted).catch((error: unknown) =>
+        logger.warn('housekeeping failed', { reason: messageOf(error) }),
+      );
       await sleep(clock, housekeepingMs, signal);
     }
   };
@@ -176,4 +160,33 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
       await Promise.all([...workers.values()].map(({ done }) => done));
     },
   };
+}
+
+/** The pods that belong on this node. */
+interface WantedPods {
+  readonly informer: Informer<Pod>;
+  /** Undefined until the manifests are read. */
+  readonly statics: () => readonly Pod[] | undefined;
+  /** By the pod's uid. */
+  readonly workers: ReadonlyMap<string, unknown>;
+}
+
+/** Stops all orphaned pods at once, with a short grace period: nobody is waiting for them. */
+async function stopOrphans(options: PodDispatcherOptions, { informer, statics, workers }: WantedPods): Promise<void> {
+  const { runtime, cleanup, logger } = options;
+  const { items } = await options.metrics.timeRelist(() => runtime.listPodSandbox({}));
+  const known = new Set([...informer.list(), ...(statics() ?? [])].map((pod) => identityOf(pod).uid));
+  const orphans = items.filter(({ metadata }) => !known.has(metadata.uid) && !workers.has(metadata.uid));
+  await Promise.all(
+    orphans.map(async ({ id, metadata }) => {
+      logger.info('stopping an orphaned pod', {
+        pod: metadata.name,
+        namespace: metadata.namespace,
+      });
+      await stopSandbox(runtime, id, orphanGraceSeconds);
+      await runtime.removePodSandbox({ pod_sandbox_id: id });
+    }),
+  );
+  // Until the manifests are read, it is unknown which static pods are still wanted.
+  if (statics()) await cleanup.removeOrphanedFiles((uid) => !known.has(uid) && !workers.has(uid));
 }
