@@ -116,7 +116,6 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     nodes.removeNode(node.metadata.name);
     nodeChanged(node, [{ type: 'nodeRemoved', node }]);
   };
-  const storageChanged = (object: KubeObject): void => queue.notify({ type: 'storageChanged', object });
 
   const stopListening = [
     // Nodes come first, so that a placed pod's node is known when the pod's event arrives.
@@ -130,18 +129,7 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
       updated: putPod,
       deleted: removePod,
     }),
-    informers.informer(namespaces).onChange({
-      updated({ metadata: old }, { metadata }) {
-        if (!deepEqual(old.labels, metadata.labels)) queue.notify({ type: 'namespaceLabelsChanged' });
-      },
-    }),
-    ...storageKinds.map((kind) =>
-      informers.informer(kind).onChange({
-        added: storageChanged,
-        updated: (_old, object) => storageChanged(object),
-        deleted: storageChanged,
-      }),
-    ),
+    ...notifyOfOtherKinds(options),
   ];
 
   return {
@@ -171,4 +159,23 @@ function nodeEvents(old: Node | undefined, node: Node): ClusterEvent[] {
   }
   if (old.spec?.unschedulable !== node.spec?.unschedulable) events.push({ type: 'nodeSchedulableChanged', node });
   return events;
+}
+
+/** Tells the queue of changes to Namespaces and storage objects. Returns the functions that stop this. */
+function notifyOfOtherKinds({ informers, queue }: ClusterViewOptions): readonly (() => void)[] {
+  const storageChanged = (object: KubeObject): void => queue.notify({ type: 'storageChanged', object });
+  return [
+    informers.informer(namespaces).onChange({
+      updated({ metadata: old }, { metadata }) {
+        if (!deepEqual(old.labels, metadata.labels)) queue.notify({ type: 'namespaceLabelsChanged' });
+      },
+    }),
+    ...storageKinds.map((kind) =>
+      informers.informer(kind).onChange({
+        added: storageChanged,
+        updated: (_old, object) => storageChanged(object),
+        deleted: storageChanged,
+      }),
+    ),
+  ];
 }

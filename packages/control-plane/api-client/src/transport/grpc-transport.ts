@@ -59,28 +59,7 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
   const credentials = (): Pick<RpcOptions, 'metadata'> =>
     token === undefined ? {} : { metadata: authorizationOf(token) };
 
-  const calls: GrpcCalls = {
-    async unary({ signal }, timed, send) {
-      const call = scope.enter({ signal });
-      try {
-        return await send({ signal: call.signal, ...credentials(), ...(timed && { timeoutMs }) });
-      } catch (error) {
-        throw errorOf(target, error);
-      } finally {
-        call.leave();
-      }
-    },
-    async *stream({ signal }, open) {
-      const call = scope.enter({ signal });
-      try {
-        yield* open({ signal: call.signal, ...credentials() });
-      } catch (error) {
-        throw errorOf(target, error);
-      } finally {
-        call.leave();
-      }
-    },
-  };
+  const calls = scopedCalls({ target, timeoutMs }, scope, credentials);
   const alone = async (write: Write): Promise<unknown> => {
     const send = resources[methods[write.verb]];
     const { object } = await calls.unary(write.options, true, (rpc) => send(requestOf(write), rpc));
@@ -263,4 +242,34 @@ function errorOf(target: string, error: unknown): Error {
     default:
       return unreachable(target, error);
   }
+}
+
+/** Makes calls that carry the credentials, end with the scope, and fail with the client's own errors. */
+function scopedCalls(
+  { target, timeoutMs }: Pick<GrpcTransportOptions, 'target' | 'timeoutMs'>,
+  scope: ReturnType<typeof createCallScope>,
+  credentials: () => Pick<RpcOptions, 'metadata'>,
+): GrpcCalls {
+  return {
+    async unary({ signal }, timed, send) {
+      const call = scope.enter({ signal });
+      try {
+        return await send({ signal: call.signal, ...credentials(), ...(timed && { timeoutMs }) });
+      } catch (error) {
+        throw errorOf(target, error);
+      } finally {
+        call.leave();
+      }
+    },
+    async *stream({ signal }, open) {
+      const call = scope.enter({ signal });
+      try {
+        yield* open({ signal: call.signal, ...credentials() });
+      } catch (error) {
+        throw errorOf(target, error);
+      } finally {
+        call.leave();
+      }
+    },
+  };
 }

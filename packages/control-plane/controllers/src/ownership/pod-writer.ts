@@ -20,7 +20,13 @@ import {
   isTerminating,
   pods,
 } from '@flotilla/api';
-import { isAlreadyExists, isNamespaceTerminating, isNotFound, isUnreachable } from '@flotilla/api-client';
+import {
+  type ResourceClient,
+  isAlreadyExists,
+  isNamespaceTerminating,
+  isNotFound,
+  isUnreachable,
+} from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext } from '../framework/controller.ts';
@@ -90,7 +96,7 @@ export function createPodWriter(
       if (names.size === 0) open.delete(uid);
     };
     try {
-      const made = await createOrFind(owner, pod, signal);
+      const made = await createOrFind(resource, owner, pod, signal);
       if (made) written.wrote(uid, made);
       close();
       recorder.record(owner, { type: 'Normal', reason: 'SuccessfulCreate', message: texts.created(owner, name) });
@@ -106,20 +112,6 @@ export function createPodWriter(
       const message = texts.notCreated(owner, pod, messageOf(error));
       recorder.record(owner, { type: 'Warning', reason: 'FailedCreate', message });
       throw error;
-    }
-  };
-  /**
-   * Returns undefined when the name was taken, but the pod was gone before it could be read. A pod of another owner is
-   * a failure.
-   */
-  const createOrFind = async (owner: KubeObject, pod: Pod, signal: AbortSignal): Promise<Pod | undefined> => {
-    try {
-      return await resource.create(pod, { signal, metadataOnly: true });
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-      const found = await readLive(resource, pod.metadata, signal);
-      if (found && !isControlledBy(found, owner)) throw error;
-      return found;
     }
   };
   const remove = async (owner: KubeObject, pod: Pod, signal: AbortSignal): Promise<void> => {
@@ -198,4 +190,24 @@ export function podOfTemplate(owner: KubeObject, template: PodTemplateSpec, name
     },
     spec: template.spec,
   };
+}
+
+/**
+ * Returns undefined when the name was taken, but the pod was gone before it could be read. A pod of another owner is
+ * a failure.
+ */
+async function createOrFind(
+  resource: ResourceClient<Pod>,
+  owner: KubeObject,
+  pod: Pod,
+  signal: AbortSignal,
+): Promise<Pod | undefined> {
+  try {
+    return await resource.create(pod, { signal, metadataOnly: true });
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+    const found = await readLive(resource, pod.metadata, signal);
+    if (found && !isControlledBy(found, owner)) throw error;
+    return found;
+  }
 }

@@ -34,7 +34,7 @@ export function volumeBinding(
   context: PluginContext,
   { bindTimeoutSeconds = 600 }: VolumeBindingArgs = {},
 ): Plugin<VolumeChooser> {
-  const { cache, client, clock } = context;
+  const { cache, clock } = context;
   /**
    * The uid of a pod → the choices for its claims. The chosen volumes count as taken until the store shows the binding.
    */
@@ -52,6 +52,54 @@ export function volumeBinding(
       return volume !== undefined && volume.spec.nodeAffinity?.required === undefined;
     });
 
+  const { write, presentNode, isDone } = claimBinder(context);
+
+  return {
+    name: 'VolumeBinding',
+    events: { nodeAdded: () => true, nodeLabelsChanged: () => true, storageChanged: () => true },
+    preFilter(pod, nodes) {
+      table = nodes;
+      if (claimsOf(pod).length === 0) return { outcome: 'skip' };
+      const state = claimStateOf(pod, context);
+      if (state.outcome === 'blocked') {
+        return { outcome: 'reject', rejection: { reasons: [state.reason], resolvable: false } };
+      }
+      return isAtHomeAnywhere(state) ? { outcome: 'skip' } : { outcome: 'filter', state: chooserFor(state) };
+    },
+    filter(_pod, nodes, row, choose) {
+      const found = choose(nodes.node(row));
+      return 'reasons' in found ? found : undefined;
+    },
+    reserve({ pod, node }) {
+      const row = claimsOf(pod).length === 0 ? undefined : table?.rowOf(node);
+      if (row === undefined || !table) return undefined;
+      const state = claimStateOf(pod, context);
+      if (state.outcome === 'blocked') return { reasons: [state.reason], resolvable: false };
+      const found = chooserFor(state)(table.node(row));
+      if ('reasons' in found) return found;
+      if (found.length > 0) reserved.set(pod.metadata.uid, found);
+      return undefined;
+    },
+    unreserve: ({ pod }: Placement) => void reserved.delete(pod.metadata.uid),
+    async preBind({ pod, node }, signal) {
+      const choices = reserved.get(pod.metadata.uid);
+      if (!choices) return;
+      for (const choice of choices) await write(choice, node, signal);
+      const endMs = clock.monotonicMs() + bindTimeoutSeconds * 1000;
+      while (!choices.every((choice) => isDone(choice, presentNode({ pod, node })))) {
+        if (clock.monotonicMs() >= endMs) {
+          throw new OperatingError('VOLUMES_LATE', 'binding volumes: timed out waiting for the condition');
+        }
+        await sleep(clock, pollMs, signal);
+        signal.throwIfAborted();
+      }
+      reserved.delete(pod.metadata.uid);
+    },
+  };
+}
+
+/** Writes the choices for a pod's claims, and tells from the caches when they have taken effect. */
+function claimBinder({ cache, client }: PluginContext) {
   const write = async (choice: VolumeChoice, node: string, signal: AbortSignal): Promise<void> => {
     const { namespace, name, uid, resourceVersion } = choice.claim.metadata;
     if (choice.type === 'provision') {
@@ -101,46 +149,5 @@ export function volumeBinding(
     return false;
   };
 
-  return {
-    name: 'VolumeBinding',
-    events: { nodeAdded: () => true, nodeLabelsChanged: () => true, storageChanged: () => true },
-    preFilter(pod, nodes) {
-      table = nodes;
-      if (claimsOf(pod).length === 0) return { outcome: 'skip' };
-      const state = claimStateOf(pod, context);
-      if (state.outcome === 'blocked') {
-        return { outcome: 'reject', rejection: { reasons: [state.reason], resolvable: false } };
-      }
-      return isAtHomeAnywhere(state) ? { outcome: 'skip' } : { outcome: 'filter', state: chooserFor(state) };
-    },
-    filter(_pod, nodes, row, choose) {
-      const found = choose(nodes.node(row));
-      return 'reasons' in found ? found : undefined;
-    },
-    reserve({ pod, node }) {
-      const row = claimsOf(pod).length === 0 ? undefined : table?.rowOf(node);
-      if (row === undefined || !table) return undefined;
-      const state = claimStateOf(pod, context);
-      if (state.outcome === 'blocked') return { reasons: [state.reason], resolvable: false };
-      const found = chooserFor(state)(table.node(row));
-      if ('reasons' in found) return found;
-      if (found.length > 0) reserved.set(pod.metadata.uid, found);
-      return undefined;
-    },
-    unreserve: ({ pod }: Placement) => void reserved.delete(pod.metadata.uid),
-    async preBind({ pod, node }, signal) {
-      const choices = reserved.get(pod.metadata.uid);
-      if (!choices) return;
-      for (const choice of choices) await write(choice, node, signal);
-      const endMs = clock.monotonicMs() + bindTimeoutSeconds * 1000;
-      while (!choices.every((choice) => isDone(choice, presentNode({ pod, node })))) {
-        if (clock.monotonicMs() >= endMs) {
-          throw new OperatingError('VOLUMES_LATE', 'binding volumes: timed out waiting for the condition');
-        }
-        await sleep(clock, pollMs, signal);
-        signal.throwIfAborted();
-      }
-      reserved.delete(pod.metadata.uid);
-    },
-  };
+  return { write, presentNode, isDone };
 }
