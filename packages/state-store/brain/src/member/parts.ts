@@ -26,7 +26,6 @@ import { SpaceQuota } from '../driver/space-quota.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
 import type { DurableLog } from '../log/durable-log.ts';
 import { recordRemoval, removedError } from '../log/removal.ts';
-import { rolledBackText } from '../transport/rollback.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 import type { MemberEnvironment } from './environment.ts';
 import type { Failure } from './failure.ts';
@@ -264,4 +263,21 @@ function createWriter(
     },
     onFailure: failure.fail,
   });
+}
+
+/**
+ * A member says how far its log goes when it connects; a leader remembers what it had acknowledged before.
+ * Returns the message for a member whose log ends before what it had acknowledged, or undefined when all is well.
+ */
+function rolledBackText(
+  raft: Pick<Raft, 'role' | 'status'>,
+  { from, lastIndex }: { readonly from: NodeId; readonly lastIndex: number },
+): string | undefined {
+  if (raft.role !== 'leader') return undefined;
+  const match = raft.status().progress.get(from)?.match ?? 0;
+  if (match <= lastIndex) return undefined;
+  return (
+    `the log of member ${from.toString(16)} ends with entry ${lastIndex}, but it had acknowledged entry ${match}: ` +
+    'its disk was rolled back. Remove it from the cluster, move its data directory away and add it again'
+  );
 }

@@ -295,7 +295,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a disk that was rolled back is let in',
-    file: 'brain/dist/transport/rollback.js',
+    file: 'brain/dist/member/parts.js',
     find: 'if (match <= lastIndex)',
     replace: 'if (true)',
   },
