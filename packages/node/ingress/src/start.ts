@@ -13,7 +13,14 @@ import {
   secrets,
   services,
 } from '@flotilla/api';
-import { type ApiClient, createEventRecorder, createInformer, keyOf, nameKey } from '@flotilla/api-client';
+import {
+  type ApiClient,
+  type EventRecorder,
+  createEventRecorder,
+  createInformer,
+  keyOf,
+  nameKey,
+} from '@flotilla/api-client';
 import {
   type Clock,
   type Dial,
@@ -76,17 +83,14 @@ const byService = 'service';
 const retryMs = 10_000;
 
 export function startIngress(options: IngressOptions): Promise<IngressController> {
-  const { client, address, publishService, network = ownNetwork, logger, clock = systemClock } = options;
+  const { client, address, publishService, logger, clock = systemClock } = options;
   const group = createTaskGroup();
   const events = createEventRecorder({ client, component: 'ingress-controller', host: address, clock, logger });
   const common = { clock, logger };
   const known = createInformer(client, ingresses, common);
   const classes = createInformer(client, ingressClasses, common);
-  const backends = createBackendInformers(client, common);
-  const checks = createBackendChecks({ client, services: backends.services, network, ...common });
+  const { backends, checks, reporter, targetsOf } = createBackends(options, { events, ...common });
   const hostRecords = createRecordStore({ client, selectOwn: (all) => ownIngresses(all, classes.list()), ...common });
-  const reporter = createReporter({ client, events, clock });
-  const targetsOf = targetFinder({ backends, checks, reporter, network, suspects: options.suspects });
 
   let owners = hostOwners([]);
   let table = routeTable([]);
@@ -194,15 +198,14 @@ function createBackendInformers(client: ApiClient, common: { readonly clock: Clo
 
 type BackendInformers = ReturnType<typeof createBackendInformers>;
 
-interface TargetSources extends Pick<IngressOptions, 'suspects'> {
-  readonly backends: BackendInformers;
-  readonly checks: ReturnType<typeof createBackendChecks>;
-  readonly reporter: ReturnType<typeof createReporter>;
-  readonly network: NetworkAccess;
-}
-
-/** Returns a function that lists where a request to a backend may go. Each call begins with the next endpoint. */
-function targetFinder({ backends, checks, reporter, network, suspects }: TargetSources) {
+/** The caches and checks of the backends. `targetsOf` lists where a request may go, and begins with the next endpoint at each call. */
+function createBackends(
+  { client, network = ownNetwork, suspects }: IngressOptions,
+  { events, clock, logger }: { readonly events: EventRecorder; readonly clock: Clock; readonly logger: Logger },
+) {
+  const backends = createBackendInformers(client, { clock, logger });
+  const checks = createBackendChecks({ client, services: backends.services, network, clock, logger });
+  const reporter = createReporter({ client, events, clock });
   let turn = 0;
   const lookup = {
     service: (namespace: string, name: string) => backends.services.get(nameKey({ namespace, name })),
@@ -210,7 +213,7 @@ function targetFinder({ backends, checks, reporter, network, suspects }: TargetS
     suspects: () => suspects?.current(),
   };
 
-  return (backend: Backend): readonly ProxyTarget[] => {
+  const targetsOf = (backend: Backend): readonly ProxyTarget[] => {
     const { targets, areEndpoints } = destinationsOf(backend, lookup, turn++);
     const trust = checks.trustIn(backend.namespace, { isEndpoint: areEndpoints });
     const dial: Dial = (target, dialOptions) =>
@@ -223,6 +226,7 @@ function targetFinder({ backends, checks, reporter, network, suspects }: TargetS
     const pool = `${backend.namespace} ${trust}`;
     return targets.map(({ host, port }) => ({ host, port, dial, pool }));
   };
+  return { backends, checks, reporter, targetsOf };
 }
 
 function planListeners({ address, httpPort, httpsPort, localhostPorts }: IngressOptions): readonly Listener[] {

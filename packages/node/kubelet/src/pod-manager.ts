@@ -161,11 +161,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       else
         group.run('static pods', (signal) => followStaticPods({ directory, nodeName, clock, logger, changed }, signal));
       group.run('mirror pods', mirrorPods.run);
-      group.run('runtime notices', async (signal) => {
-        for await (const { pod, ...event } of nodeRuntime.notices({ signal })) {
-          recordEvent({ metadata: { name: pod.name, namespace: pod.namespace, uid: pod.uid } }, event);
-        }
-      });
+      group.run('runtime notices', (signal) => recordRuntimeNotices(options, signal));
     },
     async flushStatuses(pods, signal) {
       await Promise.all(pods.map((pod) => statuses.delivered(pod, signal)));
@@ -270,4 +266,14 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
     const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, clock });
     return { prober, stops, volumes, sync, statusOf };
   };
+}
+
+/** Records what the runtime reports about pods as their events. */
+async function recordRuntimeNotices(
+  { nodeRuntime, recordEvent }: PodManagerOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  for await (const { pod, ...event } of nodeRuntime.notices({ signal })) {
+    recordEvent({ metadata: { name: pod.name, namespace: pod.namespace, uid: pod.uid } }, event);
+  }
 }

@@ -113,19 +113,7 @@ export function createRegistry(options: RegistryOptions): Registry {
   const readers = clusterReaders(cacheOf, freshness);
   const sources: WriteSources = {
     ...options,
-    lives(target) {
-      const { kind, namespace } = target;
-      const holders = (place: GroupVersionResource): Omit<Holder, 'key' | 'check'> | undefined => {
-        const row = kinds.current.byResource(place);
-        return row && { client, resource: row.resource, cache: cacheOf({ kind: row }) };
-      };
-      const namespaces = kind.namespaced && holders({ group: '', version: 'v1', resource: 'namespaces' });
-      const definitions = kind.conversion && holders(definitionsPlace);
-      return [
-        ...(namespaces ? [namespaceLife(namespaces, namespace)] : []),
-        ...(definitions ? [definitionLife(definitions, target)] : []),
-      ];
-    },
+    lives: (target) => requiredLives(options, target),
     cacheOf,
     clusterReaders: readers,
   };
@@ -264,4 +252,22 @@ function objectRemover(
   }
 
   return { remove, removeIfThere };
+}
+
+/** The objects that must stay alive while the target is written: its namespace, and the definition of a custom kind. */
+function requiredLives(
+  { kinds, client, caches }: RegistryOptions,
+  target: Parameters<WriteSources['lives']>[0],
+): ReturnType<WriteSources['lives']> {
+  const { kind, namespace } = target;
+  const holders = (place: GroupVersionResource): Omit<Holder, 'key' | 'check'> | undefined => {
+    const row = kinds.current.byResource(place);
+    return row && { client, resource: row.resource, cache: caches.of(row.resource) };
+  };
+  const namespaces = kind.namespaced && holders({ group: '', version: 'v1', resource: 'namespaces' });
+  const definitions = kind.conversion && holders(definitionsPlace);
+  return [
+    ...(namespaces ? [namespaceLife(namespaces, namespace)] : []),
+    ...(definitions ? [definitionLife(definitions, target)] : []),
+  ];
 }

@@ -6,6 +6,7 @@
 import {
   type Lease,
   type Node,
+  type NodeCondition,
   type Pod,
   type StringMap,
   findCondition,
@@ -20,7 +21,6 @@ import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { byNode } from '../pod/indexes.ts';
 import { markPod } from '../pod/removal.ts';
-import { unknownConditions } from './conditions.ts';
 import { createHeartbeats, nodeLeaseNamespace } from './heartbeats.ts';
 import { watchOwnOutages } from './own-outages.ts';
 import { hasEvictingTaint, wantedTaints } from './taints.ts';
@@ -180,4 +180,22 @@ function withArchitectureLabels({ metadata }: Node): StringMap | undefined {
     return value === undefined || labels[oldName] === value ? [] : [[oldName, value] as const];
   });
   return missing.length === 0 ? undefined : { ...labels, ...Object.fromEntries(missing) };
+}
+
+const reportedConditions = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'];
+
+/** Every condition that the node itself reports becomes Unknown once its heartbeats have stopped. */
+function unknownConditions({ status }: Node, now: string): readonly NodeCondition[] {
+  const known = status?.conditions ?? [];
+  const others = known.filter(({ type }) => !reportedConditions.includes(type));
+  return [...others, ...reportedConditions.map((type) => unknownCondition(known, type, now))];
+}
+
+function unknownCondition(known: readonly NodeCondition[], type: string, now: string): NodeCondition {
+  const old = known.find((condition) => condition.type === type);
+  if (old?.status === 'Unknown') return old;
+  const [reason, message] = old
+    ? ['NodeStatusUnknown', 'Kubelet stopped posting node status.']
+    : ['NodeStatusNeverUpdated', 'Kubelet never posted node status.'];
+  return { ...old, type, status: 'Unknown', reason, message, lastTransitionTime: now };
 }

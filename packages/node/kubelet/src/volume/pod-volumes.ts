@@ -121,10 +121,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       return path;
     };
     if (bound) {
-      const { path, takesGroup } =
-        volumeDirectoryName(bound.persistentVolume) === undefined
-          ? prepareClaimedPath(bound.persistentVolume)
-          : await options.localMounts.mount(pod, bound, signal);
+      const { path, takesGroup } = await prepareBound(options, pod, bound, signal);
       if (!takesGroup || volume.persistentVolumeClaim?.readOnly === true) return path;
       return shared(path, { unlessGiven: fsGroupChangePolicy === 'OnRootMismatch' });
     }
@@ -238,4 +235,16 @@ async function named(name: string, signal: AbortSignal, path: Promise<string>): 
     const message = `MountVolume.SetUp failed for volume "${name}" : ${messageOf(error)}`;
     throw new OperatingError('MOUNT_FAILED', message, { cause: error });
   }
+}
+
+/** Mounts a volume of the local provisioner. Any other PersistentVolume names a path of the node. */
+async function prepareBound(
+  { localMounts }: PodVolumesOptions,
+  pod: Pod,
+  bound: NonNullable<ResolvedVolume['bound']>,
+  signal: AbortSignal,
+) {
+  return volumeDirectoryName(bound.persistentVolume) === undefined
+    ? prepareClaimedPath(bound.persistentVolume)
+    : localMounts.mount(pod, bound, signal);
 }
