@@ -203,7 +203,6 @@ export {
   connectOptionsModels,
   deleteOptionsModel,
   evictionModel,
-  scaleModel,
   tokenRequestModel,
 } from './request-bodies.ts';
 export {

@@ -43,7 +43,6 @@ export {
   type BrainSettings,
   brainOptionTable,
   brainSettings,
-  parseBrainSettings,
 } from './config/options.ts';
 export { restoreMember, saveKeys, saveSurvivor } from './restore.ts';
 export { type SnapshotFileStatus, snapshotStatus } from './member/snapshot-file.ts';

@@ -1,5 +1,6 @@
 import t from 'tap';
-import { brainSettings, memberIdOf, parseBrainSettings } from '@flotilla/brain';
+import { brainSettings, memberIdOf } from '@flotilla/brain';
+import { parseBrainSettings } from './support/parse-settings.ts';
 
 const parse = (...argv: string[]): ReturnType<typeof parseBrainSettings> => parseBrainSettings({ argv, env: {} });
 

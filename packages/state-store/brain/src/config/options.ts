@@ -286,17 +286,6 @@ export interface BrainSettings extends MemberTlsSettings {
 }
 
 /**
- * Parses the settings from a command line and an environment.
- * @throws OperatingError code `INVALID_OPTIONS`, listing every problem.
- */
-export function parseBrainSettings(input: {
-  readonly argv: readonly string[];
-  readonly env: Readonly<Record<string, string | undefined>>;
-}): BrainSettings {
-  return brainSettings(parseOptions(brainOptionTable, { ...input, envPrefix: 'ETCD_' }));
-}
-
-/**
  * Validates option values and applies the defaults.
  * @throws OperatingError code `INVALID_OPTIONS`, listing every problem.
  */

@@ -1,9 +1,10 @@
 /** The flags about connections of clients, and durations as Go writes them. */
 import { once } from 'node:events';
 import { type Settings, connect } from 'node:http2';
-import { type BrainOptionValues, parseBrainSettings } from '@flotilla/brain';
+import type { BrainOptionValues } from '@flotilla/brain';
 import t from 'tap';
 import { planCluster, startAll } from '../support/cluster.ts';
+import { parseBrainSettings } from '../support/parse-settings.ts';
 
 t.test('a client is told how many calls it may have under way, by both servers', async (t) => {
   for (const server of ['flotilla', 'grpc-js']) {

@@ -1,7 +1,8 @@
 /** A member as a process of its own, for tests; the real command is the cli's. */
 import { createLogger, messageOf } from '@flotilla/base';
-import { type Brain, parseBrainSettings, startBrain } from '@flotilla/brain';
+import { type Brain, startBrain } from '@flotilla/brain';
 import { mirroredFiles } from './mirrored-files.ts';
+import { parseBrainSettings } from './parse-settings.ts';
 
 const mirror = process.env['BRAIN_MIRROR'];
 const segmentBytes = Number(process.env['BRAIN_SEGMENT_BYTES'] ?? 0);
