@@ -87,6 +87,7 @@ const retryMs = 1_000;
 const zoneLabel = 'topology.kubernetes.io/zone';
 
 /** @throws OperatingError `NFTABLES_UNAVAILABLE` if the mode needs nftables and it is unavailable */
+// oxlint-disable-next-line max-lines-per-function -- it connects the proxy's parts to one sync loop
 export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const { client, nodeName, mode = 'userspace', nodePortAddresses = ['127.0.0.1'], clusterNetwork, logger } = options;
   const { clock = systemClock, clusterRanges = [], nodeLoadBalancers = false, suspects, localDns } = options;

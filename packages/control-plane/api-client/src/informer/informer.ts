@@ -77,6 +77,7 @@ export function withoutManagedFields<T extends KubeObject>(object: T): T {
   return { ...object, metadata };
 }
 
+// oxlint-disable-next-line max-lines-per-function -- one cache and its revision, which every part reads
 export function createInformer<T extends KubeObject>(
   client: ApiClient,
   type: ResourceType<T>,

@@ -49,6 +49,7 @@ const catchUpMs = 1000;
 /** As in client-go. */
 const pageSize = 500;
 
+// oxlint-disable-next-line max-lines-per-function -- one list-and-watch loop
 export function createReflector<T extends KubeObject>(options: ReflectorOptions<T>): Reflector {
   const { resource, transform, sink, clock, randomness, logger, namespace, labelSelector, fieldSelector } = options;
   const scope = { namespace, labelSelector, fieldSelector, hints: { ...options.hints, wantsAllPages: true } };

@@ -51,6 +51,7 @@ const defaultBackoff: BackoffOptions = { initialMs: 5, maxMs: 1_000_000 };
 /** The backlog gets a turn after this many other keys, so it never starves. */
 const overtakesMax = 100;
 
+// oxlint-disable-next-line max-lines-per-function -- one queue, whose methods share its invariants
 export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   const { clock = systemClock, randomness = systemRandomness, backoff = defaultBackoff, observer } = options;
   /** Key → the monotonic time when it was added; oldest first. */

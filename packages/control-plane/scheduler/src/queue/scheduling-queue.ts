@@ -85,6 +85,7 @@ const noPlugins: ReadonlySet<string> = new Set();
 /** In a cluster without nodes no plugin has rejected a pod. */
 const firstNode: EventsOfInterest = { nodeAdded: () => true };
 
+// oxlint-disable-next-line max-lines-per-function -- one queue, whose methods share its invariants
 export function createSchedulingQueue(options: SchedulingQueueOptions): SchedulingQueue {
   const { profiles, nodes, clock, onIncoming } = options;
   const { backoffInitialMs = 1000, backoffMaxMs = 10_000, unschedulableMaxMs = 300_000 } = options;

@@ -50,6 +50,7 @@ export interface PodDispatcherOptions {
 const housekeepingMs = 10_000;
 const orphanGraceSeconds = 1;
 
+// oxlint-disable-next-line max-lines-per-function -- one table of workers, and the events that change it
 export function createPodDispatcher(options: PodDispatcherOptions): PodDispatcher {
   const { nodeName, client, runtime, statuses, clock, logger, createWorker, mirrorChanged } = options;
   const informer: Informer<Pod> = createInformer(client, pods, {

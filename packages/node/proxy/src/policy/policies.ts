@@ -45,6 +45,7 @@ export interface PoliciesOptions {
   readonly logger: Logger;
 }
 
+// oxlint-disable-next-line max-lines-per-function -- one state machine, which decides when the rules are rewritten
 export function keepPolicies(
   group: TaskGroup,
   { nodeName, client, events, families, keeper, problem, onLoaded, clock, logger }: PoliciesOptions,

@@ -79,6 +79,7 @@ export function checkpointStepMs({ ttlSeconds }: Pick<Lease, 'ttlSeconds'>): num
   return Math.max(1000, ttlSeconds * 400);
 }
 
+// oxlint-disable-next-line max-lines-per-function -- one table of leases, whose methods share its invariants
 export function createLessor(store: Store, { clock, onGranted, onRevoked }: LessorOptions): Lessor {
   assert(store instanceof StateMachine, 'a lessor needs a store of this package');
   const { leaseTable } = store;
