@@ -1,5 +1,5 @@
 import { execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { getEventListeners, once } from 'node:events';
 import {
   appendFileSync,
   linkSync,
@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { codeOf } from '@flotilla/base';
-import { checksumTree, isEmptyArchive, measureTree, packTree, removeTree, unpackTree } from '@flotilla/linux';
+import { checksumTree, isEmptyArchive, measureTree, packTree, removeTree, syncTree, unpackTree } from '@flotilla/linux';
 import t, { type Test } from 'tap';
 
 const skip = process.platform !== 'linux' && 'needs Linux';
@@ -132,6 +132,7 @@ void t.test('the archive of an empty directory is recognized', { skip }, async (
     t.ok(isEmptyArchive(await buffer(packTree(empty, signal))));
     t.notOk(isEmptyArchive(await buffer(packTree(withFile, signal))));
   }
+  t.notOk(isEmptyArchive(Buffer.alloc(512)), 'the first header alone proves nothing');
 });
 
 void t.test('a hostile archive writes nothing outside its directory', { skip }, async (t) => {
@@ -188,4 +189,47 @@ void t.test('a directory that is swapped for a symlink does not lead the reader 
     await once(pod, 'exit');
   }
   t.notOk(seen.includes('SECRET'));
+});
+
+void t.test('a tree is measured as du measures it', { skip }, async (t) => {
+  const volume = directories(t)('volume', { 'a file with a long name': 'x'.repeat(100_000) });
+  await syncTree(volume, signal);
+  const bytes = Number.parseInt(execFileSync('du', ['-sB1', volume], { encoding: 'utf8' }), 10);
+  t.strictSame(await measureTree(volume, signal), { bytes, hasFiles: true });
+  t.strictSame(getEventListeners(signal, 'abort'), []);
+});
+
+void t.test("a missing directory and a damaged archive fail with the program's complaint", { skip }, async (t) => {
+  const make = directories(t);
+  const absent = join(make('volume'), 'absent');
+  const failure = { code: 'ARCHIVE_FAILED', message: /cd.*absent.*$/ };
+  await t.rejects(buffer(packTree(absent, signal)), failure);
+  await t.rejects(measureTree(absent, signal), failure);
+  await t.rejects(syncTree(absent, signal), { message: /^the files were not written to the disk: .*absent/ });
+  const tar = unpackTree(absent, signal);
+  await tar.ended;
+  await t.rejects(tar.write(Buffer.alloc(512)), failure);
+  await t.rejects(unpack(make('copy'), Buffer.alloc(20_480, 'text')), { message: /not look like a tar archive/ });
+});
+
+void t.test('a file that changes while it is packed is reported, and is no failure', { skip }, async (t) => {
+  const volume = directories(t)('volume', { log: 'x'.repeat(4 << 20) });
+  const readRest = async (archive: AsyncGenerator<Buffer, string>): Promise<string> => {
+    for (let next = await archive.next(); ; next = await archive.next()) if (next.done) return next.value;
+  };
+  t.equal(await readRest(packTree(volume, signal)), '');
+  const archive = packTree(volume, signal);
+  await archive.next();
+  appendFileSync(join(volume, 'log'), 'more');
+  t.equal(await readRest(archive), 'tar: ./log: file changed as we read it');
+});
+
+void t.test('an abort ends tar', { skip }, async (t) => {
+  const make = directories(t);
+  t.throws(() => unpackTree(make('copy'), AbortSignal.abort()), { name: 'AbortError' });
+  const stop = new AbortController();
+  const tar = unpackTree(make('copy'), stop.signal);
+  stop.abort();
+  await tar.ended;
+  await t.rejects(tar.finish(), { code: 'ARCHIVE_FAILED', message: 'the operation was interrupted' });
 });

@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, readdirSync, statSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
-import { mountNamespacePeers, unlinkedFilesOf } from '@flotilla/linux';
+import { isRootOfMachine, mountNamespacePeers, unlinkedFilesOf } from '@flotilla/linux';
+import { createDirectory, idleScript, startScript } from './support/bench.ts';
 
 const outliveMainThread = `import ctypes, sys, tempfile, threading
 held = tempfile.TemporaryFile(buffering=0)
@@ -22,4 +23,46 @@ t.test('a process whose main thread has exited is found, and so are its unlinked
   while (!readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ')) await setTimeout(10);
   t.ok(mountNamespacePeers()(process.pid).includes(pid));
   t.ok((await unlinkedFilesOf([pid])).some(({ bytes }) => bytes === 65_536));
+});
+
+t.test('each deleted file that processes hold open is listed once, with its size and origin', { skip }, async (t) => {
+  const name = `/dev/shm/flotilla-test-${process.pid}`;
+  const script = `head -c 8192 /dev/zero > ${name}; exec 3< ${name} 4< ${name} 5< kept 6< gone; rm -r ${name} gone`;
+  const cwd = createDirectory(t, { kept: 'has a name', 'gone/': '' });
+  const { pid } = await startScript(t, `${script}; ${idleScript}`, { cwd });
+  const { dev, ino } = statSync(`/proc/${pid}/fd/3`);
+  const descriptors = readdirSync('/proc/self/fd').length;
+  const files = await unlinkedFilesOf([pid, 4_194_303]);
+  t.strictSame(
+    files.map((file) => ({ ...file, mount: file.mount?.type })),
+    [{ id: `${dev}:${ino}`, bytes: 8192, isInMemory: true, path: `${name} (deleted)`, mount: 'tmpfs' }],
+  );
+  t.equal(readdirSync('/proc/self/fd').length, descriptors);
+});
+
+/** `unshare(CLONE_FILES)` gives a thread a descriptor table of its own. */
+const hideFiles = `import ctypes, os, sys, threading
+libc = ctypes.CDLL(None)
+def create(name):
+    fd = os.memfd_create(name)
+    os.write(fd, b'x' * 4096)
+    return fd
+mapped = create('mapped')
+libc.mmap(None, ctypes.c_size_t(4096), 1, 1, mapped, ctypes.c_long(0))
+os.close(mapped)
+def hide():
+    libc.unshare(0x400)
+    create('in a thread')
+    print(flush=True)
+    sys.stdin.read()
+threading.Thread(target=hide).start()`;
+
+t.test("files are found in a thread's own descriptor table, and by root also in mappings", { skip }, async (t) => {
+  const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env: { ...process.env, PROGRAM: hideFiles } });
+  const files = await unlinkedFilesOf([pid]);
+  const names = [...(isRootOfMachine() ? ['mapped'] : []), 'in a thread'];
+  t.strictSame(
+    files.map(({ path, bytes, isInMemory, mount }) => ({ path, bytes, isInMemory, mount })),
+    names.map((name) => ({ path: `/memfd:${name} (deleted)`, bytes: 4096, isInMemory: true, mount: undefined })),
+  );
 });

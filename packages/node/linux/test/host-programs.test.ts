@@ -1,0 +1,211 @@
+/** The user's ids, the required programs, systemd, and cleanup hooks. */
+import { coverDirectory, coverFile, hideProgram, onOwnMachine, sh, standIn } from './support/own-machine.ts';
+import { spawn } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { once } from 'node:events';
+import t, { type Test } from 'tap';
+import {
+  childrenOf,
+  hasSubordinateRanges,
+  hasSystemd,
+  identifyChild,
+  isInstalled,
+  isRootOfMachine,
+  missingPackages,
+  newUserNamespaceArgs,
+  nodeArchitecture,
+  nodeOperatingSystem,
+  registerCleanupHook,
+  subordinateIdsRemedy,
+  systemctl,
+  toolEnvironment,
+  unitArgument,
+  unitString,
+  userName,
+  userNamespaceOf,
+  usermodCommand,
+} from '@flotilla/linux';
+import { createDirectory, createFiles, describeFailure, override, until } from './support/bench.ts';
+
+const options = onOwnMachine();
+const allIds = '         0          0 4294967295\n';
+const rootless = '         0       1000          1\n         1     100000      65536\n';
+
+/** Makes this process look like the root of a namespace that alice has created. */
+function becomeAlice(t: Test) {
+  const passwd = 'root:x:0:0::/root:/bin/sh\nalice:x:1000:1000::/home/alice:/bin/sh\n';
+  // Some programs are symlinks through /etc/alternatives, but none that these tests run.
+  coverDirectory(t, '/etc', { passwd });
+  return {
+    setUids: coverFile(t, `/proc/${process.pid}/uid_map`, rootless),
+    setGids: coverFile(t, `/proc/${process.pid}/gid_map`, rootless),
+  };
+}
+
+t.test('a user namespace is identified by its mapping', options, async (t) => {
+  const { setUids } = becomeAlice(t);
+  for (const [map, id, hasOtherUsers] of [
+    [allIds, 'machine', true],
+    [rootless, '0-1000-1_1-100000-65536', true],
+    ['0 1000 1\n', '0-1000-1', false],
+    ['0 1000 2\n', '0-1000-2', true],
+    ['10 0 4294967295\n', '10-0-4294967295', true],
+  ] as const) {
+    setUids(map);
+    t.hasStrict(userNamespaceOf(identifyChild(process.pid)), { id, hasOtherUsers }, id);
+  }
+});
+
+t.test('an id beyond the smaller of the two mappings is refused with a remedy', options, async (t) => {
+  const { setGids } = becomeAlice(t);
+  const check = (ids: readonly number[]) => () => userNamespaceOf(identifyChild(process.pid)).checkIds(ids);
+  t.doesNotThrow(check([0, 65_536]));
+  t.throws(check([0, 65_537, 5]), {
+    code: 'ID_NOT_MAPPED',
+    message:
+      'user or group 65537 is beyond the subordinate ids of alice: use an id below 65537, or run ' +
+      '"sudo usermod --add-subuids 100000-165537 --add-subgids 100000-165537 alice" and restart Flotilla',
+  });
+  setGids('0 1000 1\n');
+  t.throws(check([1]), { message: /use an id below 1,/ });
+});
+
+t.test('only an ordinary user enters the namespace to run a command', options, async (t) => {
+  const users = userNamespaceOf(identifyChild(process.pid));
+  t.strictSame([users.command(['tar', '-x']), newUserNamespaceArgs()], [['tar', '-x'], []]);
+  override(t, process, 'getuid', () => 1000);
+  const enter = ['nsenter', `--user=/proc/${process.pid}/ns/user`, '--preserve-credentials'];
+  t.strictSame(users.command(['tar', '-x']), [...enter, 'tar', '-x']);
+});
+
+t.test("the root of a user namespace is not the machine's root, and has its creator's name", options, async (t) => {
+  const { setUids } = becomeAlice(t);
+  const describe = () => [isRootOfMachine(), userName()];
+  t.strictSame(describe(), [false, 'alice']);
+  setUids('1 100000 65536\n0 1234 1\n');
+  t.strictSame(describe(), [false, '1234'], 'a user without an account is named by the uid');
+  setUids(allIds);
+  t.strictSame(describe(), [true, 'root']);
+  createFiles('/etc', { passwd: '', 'nsswitch.conf': 'passwd: files\n' });
+  t.strictSame(describe(), [true, '0']);
+  setUids(rootless);
+  override(t, process, 'platform', 'darwin');
+  t.equal(isRootOfMachine(), true, 'other systems have no user namespaces');
+  override(t, process, 'getuid', () => 1000);
+  t.equal(isRootOfMachine(), false);
+});
+
+t.test(
+  'the suggested range of subordinate ids overlaps no other, and keeps its start if it can',
+  options,
+  async (t) => {
+    becomeAlice(t);
+    const add = (range: string): string => `--add-subuids ${range} --add-subgids ${range} alice`;
+    const remove = (range: string): string => `--del-subuids ${range} --del-subgids ${range}`;
+    t.equal(
+      subordinateIdsRemedy(),
+      `install the package uidmap, and give alice a range in /etc/subuid and /etc/subgid: sudo usermod ${add('100000-165535')}`,
+    );
+    const cases = {
+      'bob:99000:1000\ncarol:101000:500\n# dave:100000:10 is gone\n': add('100000-100999'),
+      'bob:99000:1001\n': add('100001-101000'),
+      'carol:200000:10\nbob:100999:500\n': add('200010-201009'),
+      'alice:300000:10\n': `${remove('300000-300009')} ${add('300000-300999')}`,
+      'alice:300000:10\nbob:300010:90\n': `${remove('300000-300009')} ${add('300100-301099')}`,
+    };
+    for (const [lines, expected] of Object.entries(cases)) {
+      createFiles('/etc', { subuid: lines, subgid: lines });
+      t.equal(usermodCommand(1000), `sudo usermod ${expected}`);
+    }
+  },
+);
+
+t.test('a user has subordinate ranges only if both files list one', options, async (t) => {
+  becomeAlice(t);
+  t.equal(hasSubordinateRanges(), false);
+  createFiles('/etc', { subuid: 'alice:100000:10\nalice:200000:10\n', subgid: 'bob:100000:10\n' });
+  t.equal(hasSubordinateRanges(), false);
+  createFiles('/etc', { subgid: 'bob:100000:10\nalice:200000:10\n' });
+  t.equal(hasSubordinateRanges(), true);
+});
+
+t.test('subordinate ids are mapped only if a trial of unshare succeeds, which is made once', options, async (t) => {
+  override(t, process, 'getuid', () => 1000);
+  const [plain, mapping] = ['--user --map-root-user true', '--user --map-root-user --map-auto true'];
+  const cases = [
+    ['true', ['--map-auto'], [plain, mapping]],
+    ['[ "$3" != --map-auto ]', [], [plain, mapping]],
+    ['false', [], [plain]],
+  ] as const;
+  for (const [index, [verdict, flags, trials]] of cases.entries()) {
+    standIn(t, 'unshare', `echo "$*" >> /run/trials-${index}; ${verdict}`);
+    // Each instance of the module remembers its own trial.
+    const url = new URL(`../dist/user-namespace.js?${index}`, import.meta.url).href;
+    const fresh = (await import(url)) as typeof import('../dist/user-namespace.js');
+    t.strictSame(fresh.newUserNamespaceArgs(), ['--user', '--map-root-user', ...flags]);
+    t.equal(fresh.hasSubordinateIds(), flags.length > 0);
+    t.strictSame(sh(`cat /run/trials-${index}`).split('\n'), trials);
+  }
+});
+
+t.test('host programs get the system directories and the C locale, and nothing else', async (t) => {
+  const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+  t.strictSame(toolEnvironment(), { PATH, LC_ALL: 'C' });
+});
+
+t.test('a missing program is reported by its package, and each package once', options, async (t) => {
+  t.strictSame([missingPackages(), isInstalled('sh'), isInstalled('absent')], [[], true, false]);
+  t.strictSame(missingPackages({ absent: 'extras', 'also-absent': 'extras', sh: 'dash' }), ['extras']);
+  const packages = { unshare: 'util-linux', nsenter: 'util-linux', prlimit: 'util-linux', setpriv: 'util-linux' };
+  for (const [program, name] of Object.entries({ ...packages, ip: 'iproute2', perl: 'perl' })) {
+    await t.test(program, async (t) => {
+      hideProgram(t, program);
+      t.strictSame(missingPackages(), [name]);
+    });
+  }
+});
+
+t.test("the platform has Go's names", options, async (t) => {
+  const machines: Record<string, string> = { x86_64: 'amd64', aarch64: 'arm64' };
+  t.strictSame([nodeOperatingSystem, nodeArchitecture], ['linux', machines[sh('uname -m')] ?? process.arch]);
+});
+
+t.test('systemd is found by its directory, and systemctl gives its output or its complaint', options, async (t) => {
+  t.equal(hasSystemd(), false);
+  mkdirSync('/run/systemd/system', { recursive: true });
+  t.equal(hasSystemd(), true);
+  standIn(t, 'systemctl', '[ "$1" = show ] || { echo "Unit $2 not found." >&2; exit 5; }; echo "$2 is active"');
+  t.equal(await systemctl('show', 'flotilla'), 'flotilla is active');
+  const failure = await describeFailure(systemctl('start', 'other'));
+  t.equal(failure, 'SYSTEMD_FAILED: systemctl start other failed: Unit other not found.');
+});
+
+t.test('text for a unit file is quoted, and expands neither specifiers nor, in a command, variables', async (t) => {
+  t.equal(unitString('a "b" \\ 100% %h $HOME\n'), '"a \\"b\\" \\\\ 100%% %%h $HOME\\n"');
+  t.equal(unitArgument('%h $A $B'), '"%%h $$A $$B"');
+});
+
+t.test('a cleanup hook runs once with its arguments, and not before it is executed', options, async (t) => {
+  const file = join(createDirectory(t), 'with space');
+  writeFileSync(file, 'before ');
+  const before = childrenOf(process.pid);
+  const hook = registerCleanupHook('printf "%s " "$2" "$LC_ALL" >> "$1"', [file, 'cleaned']);
+  const [shell = 0] = childrenOf(process.pid).filter((pid) => !before.includes(pid));
+  // The mask of the ignored signals has SIGHUP, SIGINT and SIGTERM.
+  await until(() => /^SigIgn:\t\w*4003$/m.test(readFileSync(`/proc/${shell}/status`, 'utf8')));
+  process.kill(-shell, 'SIGTERM');
+  t.equal(readFileSync(file, 'utf8'), 'before ');
+  await hook.execute();
+  await hook.execute();
+  t.equal(readFileSync(file, 'utf8'), 'before cleaned C ');
+});
+
+t.test('a cleanup hook does not keep its process alive, and runs when that has exited', options, async (t) => {
+  const file = join(createDirectory(t), 'cleaned');
+  const module = new URL('../dist/cleanup-hook.js', import.meta.url).href;
+  const script = `(await import('${module}')).registerCleanupHook(': > "$1"', ['${file}'])`;
+  const owner = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: 'ignore' });
+  t.strictSame(await once(owner, 'exit'), [0, null]);
+  await until(() => existsSync(file));
+});

@@ -1,0 +1,287 @@
+/** Processes as /proc shows them, and signals. Where a state is hard to reach, a real process gets a directory in /proc that is written here. */
+import { coverDirectory, coverFile, onOwnMachine, sh } from './support/own-machine.ts';
+import { once } from 'node:events';
+import { readFileSync, readdirSync } from 'node:fs';
+import t, { type Test } from 'tap';
+import {
+  adjustOomScore,
+  childrenOf,
+  descendantsOf,
+  exitCodeOfSignal,
+  findMarked,
+  identify,
+  identifyChild,
+  initOfNamespace,
+  isRunning,
+  killExiting,
+  killMarked,
+  machineSharedMemoryBytes,
+  machineTaskCount,
+  mountNamespacePeers,
+  networkUsage,
+  parseSignal,
+  processUsage,
+  proportionalMemory,
+  readBootId,
+  sendSignal,
+  sharedTaskLimit,
+  signalGroup,
+} from '@flotilla/linux';
+import { findExiting, threadsOf } from '../dist/process-table.js';
+import { type FileTable, createFiles, idleScript, override, startScript, until } from './support/bench.ts';
+
+const options = onOwnMachine();
+const gonePid = 4_194_303;
+
+/** A line of /proc/PID/stat, as proc(5) describes it. The name tries to look like the end of its field. */
+function statLine({ state = 'S', group = 40, session = 41, flags = 0x40_00_00, threads = 7 } = {}): string {
+  return `42 (a) Z (b) ${state} 1 ${group} ${session} 0 -1 ${flags} 9 9 9 9 100 20 3 4 20 0 ${threads} 0 987654 9 9\n`;
+}
+
+async function startDescribedProcess(t: Test, files: FileTable) {
+  const child = await startScript(t, idleScript, { detached: true });
+  coverDirectory(t, `/proc/${child.pid}`, files);
+  return { child, pid: child.pid, describe: (changed: FileTable) => createFiles(`/proc/${child.pid}`, changed) };
+}
+
+t.test('a process is identified by its pid, its start time and the boot', options, async (t) => {
+  coverFile(t, '/proc/sys/kernel/random/boot_id', 'first-boot\n');
+  const { pid, describe } = await startDescribedProcess(t, { stat: statLine() });
+  const identity = { pid, startTime: '987654', bootId: 'first-boot' };
+  t.equal(readBootId(), 'first-boot');
+  t.strictSame(identify(pid), identity);
+  t.equal(isRunning(identity), true);
+  t.equal(isRunning({ ...identity, startTime: '987653' }), false, 'its pid was reused');
+  t.equal(isRunning({ ...identity, bootId: 'earlier-boot' }), false, 'the machine was restarted');
+  for (const state of ['Z', 'X']) {
+    describe({ stat: statLine({ state }) });
+    t.strictSame([identify(pid), isRunning(identity)], [undefined, false], `it is gone in the state ${state}`);
+    t.strictSame(identifyChild(pid), identity, 'its parent can still identify it');
+  }
+  describe({ stat: '42 (cut) S 1 40 41' });
+  t.equal(identify(pid), undefined);
+  t.equal(identify(gonePid), undefined);
+  t.strictSame(identifyChild(gonePid), { pid: gonePid, startTime: '', bootId: 'first-boot' });
+});
+
+t.test('reading a process leaves no descriptor open', options, async (t) => {
+  const before = readdirSync('/proc/self/fd').length;
+  identify(process.pid);
+  t.equal(readdirSync('/proc/self/fd').length, before);
+});
+
+t.test('on macOS, ps identifies a process, and nothing is found by a marker', onOwnMachine('ps'), async (t) => {
+  const { pid, stdin } = await startScript(t, idleScript, { env: { OWNER: 'node/a' } });
+  override(t, process, 'platform', 'darwin');
+  // The module reads the platform when it is loaded.
+  const url = new URL('../dist/process-table.js?darwin', import.meta.url).href;
+  const table = (await import(url)) as typeof import('../dist/process-table.js');
+  override(t, process.env, 'LC_ALL', 'C');
+  const identity = { pid, startTime: sh(`ps -o lstart= -p ${pid}`), bootId: 'unknown' };
+  t.strictSame([table.identify(pid), table.identifyChild(pid)], [identity, identity]);
+  t.strictSame(table.findMarked('OWNER', 'node/'), []);
+  stdin.end();
+  await until(() => identify(pid) === undefined);
+  t.equal(table.identify(pid), undefined);
+});
+
+t.test('descendants are listed depth first, each before its children', options, async (t) => {
+  const script = `exec 3<&0; cat <&3 & a=$!; sh -c 'cat <&3 & b=$!; cat <&3 & echo $0 $$ $b $!; wait' $a & wait`;
+  const { pid, stdout } = await startScript(t, script);
+  const [first = 0, second, third, fourth] = String(stdout.read()).trim().split(' ').map(Number);
+  t.strictSame(childrenOf(pid), [first, second]);
+  t.strictSame(descendantsOf(pid), [first, second, third, fourth]);
+  t.strictSame([childrenOf(first), childrenOf(gonePid), descendantsOf(gonePid)], [[], [], []]);
+});
+
+t.test("a container's init is the first process that lies two PID namespaces deep", options, async (t) => {
+  const nested = 'unshare --pid --kill-child';
+  const container = await startScript(t, `exec ${nested} ${nested} sh -c '${idleScript}'`);
+  t.equal(initOfNamespace(identifyChild(container.pid)), descendantsOf(container.pid)[1]);
+  const cluster = await startScript(t, `exec ${nested} sh -c '${idleScript}'`);
+  t.equal(initOfNamespace(identifyChild(cluster.pid)), undefined);
+});
+
+t.test('processes are grouped by their mount namespace', options, async (t) => {
+  const { pid } = await startScript(t, `exec unshare --mount sh -c 'exec 3<&0; cat <&3 & echo; wait'`);
+  const peers = mountNamespacePeers();
+  t.strictSame(peers(pid), [pid, ...childrenOf(pid)]);
+  t.strictSame([peers(process.pid).includes(1), peers(process.pid).includes(pid)], [true, false]);
+  const hidden = await startDescribedProcess(t, { stat: statLine() });
+  t.strictSame([mountNamespacePeers()(hidden.pid), peers(gonePid)], [[], []]);
+});
+
+t.test("a process's threads are listed with the main thread first", options, async (t) => {
+  const { pid, describe } = await startDescribedProcess(t, { 'task/1/': '' });
+  describe({ [`task/${pid}/`]: '' });
+  t.strictSame([threadsOf(pid), threadsOf(gonePid)], [[pid, 1], []]);
+});
+
+t.test('processes are found and killed by the beginning of a variable', options, async (t) => {
+  const start = (env: NodeJS.ProcessEnv, detached = false) => startScript(t, idleScript, { env, detached });
+  const leader = await start({ FIRST: '1', OWNER: 'node-1/web' }, true);
+  const member = await start({ OWNER: 'node-1/db' });
+  const others = [await start({ OWNER: 'node-10/web' }), await start({ FORMER_OWNER: 'node-1/web' })];
+  t.strictSame(findMarked('OWNER', 'node-1/'), [
+    { identity: identify(leader.pid), marker: 'node-1/web', leader: true },
+    { identity: identify(member.pid), marker: 'node-1/db', leader: false },
+  ]);
+  t.equal(killMarked({ variable: 'OWNER', prefix: 'node-1/' }), false);
+  await Promise.all([once(leader, 'exit'), once(member, 'exit')]);
+  t.strictSame([leader.signalCode, member.signalCode], ['SIGKILL', 'SIGKILL']);
+  t.equal(killMarked({ variable: 'OWNER', prefix: 'node-1/' }), true);
+  t.ok(others.every(({ pid }) => identify(pid)));
+});
+
+t.test("a marker is found after a large environment, but not in a container's or a zombie's", options, async (t) => {
+  const environ = `LARGE=${'x'.repeat(200_000)}\0OWNER=node-2/a\0`;
+  const { describe } = await startDescribedProcess(t, { stat: statLine(), environ, status: 'NSpid:\t42\t7\n' });
+  const count = (): number => findMarked('OWNER', 'node-2/').length;
+  t.equal(count(), 1);
+  describe({ status: 'Name:\tsh\nNSpid:\t42\t17\t1\n' });
+  t.equal(count(), 0);
+  describe({ environ: `LARGE=${'x'.repeat(100_000)}\0OWNER=node-2/a\0` });
+  t.equal(count(), 1, "the first 128 KiB of a container's environment are read");
+  for (const stat of [statLine({ state: 'Z' }), statLine({ state: 'X' }), '']) {
+    describe({ stat });
+    t.equal(count(), 0);
+  }
+});
+
+t.test('a process of a group counts as exiting until its last thread is gone', options, async (t) => {
+  const { child, pid, describe } = await startDescribedProcess(t, {});
+  const exiting = { group: pid, flags: 0x40_00_04 };
+  const cases = [
+    ['it is exiting', { ...exiting, threads: 1 }, [pid]],
+    ['it is in another group', { ...exiting, group: gonePid }, []],
+    ['it is a zombie with a thread that still runs', { ...exiting, state: 'Z', threads: 2 }, [pid]],
+    ['it is a zombie', { ...exiting, state: 'Z', threads: 1 }, []],
+    ['it runs', { group: pid }, []],
+  ] as const;
+  for (const [title, stat, expected] of cases) {
+    describe({ stat: statLine(stat) });
+    t.strictSame(findExiting(pid), expected, title);
+  }
+  t.strictSame([killExiting(pid), killExiting(gonePid)], [true, true]);
+  describe({ stat: statLine(exiting) });
+  t.equal(killExiting(pid), false);
+  t.strictSame(await once(child, 'exit'), [null, 'SIGKILL']);
+});
+
+t.test("a process's usage includes the CPU time of its reaped children", options, async (t) => {
+  const status = 'Name:\tVmRSS: 1 kB\nVmHWM:\t    9000 kB\nVmRSS:\t    2048 kB\n';
+  const { pid, describe } = await startDescribedProcess(t, { stat: statLine(), status });
+  t.strictSame(processUsage(pid), { cpuNs: 1_270_000_000n, residentBytes: 2_097_152, threads: 7 });
+  t.strictSame(proportionalMemory(pid), { totalBytes: 2_097_152, sharedBytes: 0 }, 'the resident size is the fallback');
+  describe({ smaps_rollup: 'Rss:  2048 kB\nSwapPss:  1 kB\nPss:   120 kB\nPss_Anon:  100 kB\nPss_Shmem:  16 kB\n' });
+  t.strictSame(proportionalMemory(pid), { totalBytes: 122_880, sharedBytes: 16_384 });
+  describe({ smaps_rollup: 'Pss:   120 kB\n', status: 'Name:\tzombie\n' });
+  t.strictSame(proportionalMemory(pid), { totalBytes: 122_880, sharedBytes: 0 }, 'an old kernel has no Pss_Shmem');
+  t.strictSame([processUsage(pid), processUsage(gonePid)], [undefined, undefined]);
+  t.strictSame(proportionalMemory(gonePid), { totalBytes: 0, sharedBytes: 0 });
+});
+
+t.test("a pod's traffic is counted for each interface but loopback", options, async (t) => {
+  const dev = `Inter-|   Receive                                                |  Transmit
+ face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
+    lo:     100       1    0    0    0     0          0         0      100       1    0    0    0     0       0          0
+  eth0:    1234      10    2    3   91    92         93        94     5678      20    4    5   95    96      97         98
+long-name-1:12345678901 1 0 0 0 0 0 0 7 1 0 0 0 0 0 0
+`;
+  const { pid } = await startDescribedProcess(t, { 'net/dev': dev });
+  const [first, second, ...others] = networkUsage(pid);
+  t.strictSame(first, {
+    name: 'eth0',
+    rx_bytes: { value: 1234 },
+    rx_packets: { value: 10 },
+    rx_errors: { value: 2 },
+    rx_dropped: { value: 3 },
+    tx_bytes: { value: 5678 },
+    tx_packets: { value: 20 },
+    tx_errors: { value: 4 },
+    tx_dropped: { value: 5 },
+  });
+  t.has(second, { name: 'long-name-1', rx_bytes: { value: 12_345_678_901 }, tx_bytes: { value: 7 } });
+  t.strictSame([others, networkUsage(gonePid)], [[], []]);
+});
+
+t.test("the machine's shared memory and tasks are read from /proc", options, async (t) => {
+  coverFile(t, '/proc/meminfo', 'MemTotal:  8000 kB\nShmem:      300 kB\nShmemHugePages:  4 kB\n');
+  coverFile(t, '/proc/loadavg', '0.20 0.18 0.12 1/803 11206\n');
+  t.strictSame([machineSharedMemoryBytes(), machineTaskCount()], [307_200, 803]);
+});
+
+t.test('pods get three quarters of the lowest limit on tasks', options, async (t) => {
+  const setPids = coverFile(t, '/proc/sys/kernel/pid_max', '');
+  const setThreads = coverFile(t, '/proc/sys/kernel/threads-max', '');
+  const setLimits = coverFile(t, `/proc/${process.pid}/limits`, '');
+  for (const [pids, threads, ofUser, expected] of [
+    [32_768, 60_000, 'unlimited', 24_576],
+    [32_768, 1001, '5000', 750],
+    [32_768, 60_000, '4000', 3000],
+  ] as const) {
+    setPids(`${pids}\n`);
+    setThreads(`${threads}\n`);
+    setLimits(`Max open files      1024    4096    files\nMax processes       ${ofUser}    9000    processes\n`);
+    t.equal(sharedTaskLimit(), expected);
+  }
+});
+
+t.test('the OOM score is set for a process and the children that it has already', options, async (t) => {
+  const { pid } = await startScript(t, `exec 3<&0; sh -c 'cat <&3 & echo; wait' & wait`);
+  const scores = () => [pid, ...descendantsOf(pid)].map((id) => Number(readFileSync(`/proc/${id}/oom_score_adj`)));
+  adjustOomScore(pid, 997);
+  t.strictSame(scores(), [997, 997, 997]);
+  t.doesNotThrow(() => adjustOomScore(pid, -1000), 'lowering it may be forbidden');
+  t.doesNotThrow(() => adjustOomScore(gonePid, 997));
+  t.throws(() => adjustOomScore(pid, 1001), { code: 'EINVAL' });
+  sh(`mount --bind -o ro /proc/${pid} /proc/${pid}`);
+  t.doesNotThrow(() => adjustOomScore(pid, 998), '/proc may be read-only');
+});
+
+t.test("a signal reaches a leader's whole group, but not a process that has got its pid since", options, async (t) => {
+  const child = await startScript(t, 'exec 3<&0; cat <&3 & echo; wait', { detached: true });
+  const [leader, member] = [identifyChild(child.pid), identifyChild(childrenOf(child.pid)[0] ?? 0)];
+  const exited = once(child, 'exit');
+  signalGroup({ ...leader, startTime: '1' }, 'SIGKILL');
+  signalGroup(leader, 'SIGTERM');
+  // In a later turn Node closes the leader's input, which would end the member too.
+  while (isRunning(member));
+  t.strictSame(await exited, [null, 'SIGTERM']);
+});
+
+t.test(
+  'a signal to a process that is gone or out of reach is no error, but an unknown signal is',
+  options,
+  async (t) => {
+    t.strictSame([sendSignal(process.pid, 0), sendSignal(gonePid, 'SIGTERM')], [true, false]);
+    t.throws(() => sendSignal(process.pid, 999), { code: 'EINVAL' });
+    override(t, process, 'kill', () => {
+      throw Object.assign(new Error('kill EPERM'), { code: 'EPERM' });
+    });
+    t.equal(sendSignal(1, 'SIGTERM'), false);
+  },
+);
+
+t.test("an image's STOPSIGNAL is a name or a number, and SIGTERM if it is neither", async (t) => {
+  const cases = {
+    SIGQUIT: 'SIGQUIT',
+    QUIT: 'SIGQUIT',
+    USR1: 'SIGUSR1',
+    '1': 1,
+    '15': 15,
+    '64': 64,
+    SIGRTMIN: 34,
+    'SIGRTMIN+3': 37,
+    'RTMIN+30': 64,
+    'RTMIN+31': 'SIGTERM',
+    '0': 'SIGTERM',
+    '65': 'SIGTERM',
+    '': 'SIGTERM',
+    SIGNOPE: 'SIGTERM',
+    '-QUIT': 'SIGTERM',
+    'QUIT now': 'SIGTERM',
+  };
+  for (const [text, expected] of Object.entries(cases)) t.equal(parseSignal(text), expected, `"${text}"`);
+  t.strictSame([exitCodeOfSignal('SIGKILL'), exitCodeOfSignal('SIGTERM')], [137, 143]);
+});
