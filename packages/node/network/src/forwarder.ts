@@ -52,13 +52,9 @@ const roundPauseMs = 25;
 
 /** @throws OperatingError `PORT_IN_USE` */
 export async function startForwarder(options: ForwarderOptions): Promise<Forwarder> {
-  const { backends, clock, logger, firstByteTimeoutMs = 2000, holdTimeoutMs = 5000 } = options;
+  const { backends, logger } = options;
   const sockets = new Set<Socket>();
-  /** Connection → the name of its backend. */
   const answering = new Map<Socket, string>();
-
-  /** Backend name → how many connections it has answered. */
-  const answered = new Map<string, number>();
 
   const track = (socket: Socket): Socket => {
     sockets.add(socket);
@@ -70,72 +66,11 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
 
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
     track(client);
-    forwardToFirstLive(client, backends());
+    forwardToFirstLive(client, backends(), forwarding);
   });
 
   const connections = limitConnections(server, { name: 'API load balancer', isProxy: true, logger });
-
-  function forwardToFirstLive(client: Socket, candidates: readonly Backend[]): void {
-    const flight: Buffer[] = [];
-    let flightBytes = 0;
-    let backend: Socket | undefined;
-    const collect = (bytes: Buffer): void => {
-      flight.push(bytes);
-      flightBytes += bytes.length;
-      if (flightBytes >= firstFlightMaxBytes) client.pause();
-      backend?.write(bytes);
-    };
-    client.on('data', collect);
-    client.once('close', () => backend?.destroy());
-    // A client that leaves during the handshake gets no answer.
-    const leave = (): void => void client.destroy();
-    client.once('end', leave);
-
-    const givenUpMs = clock.monotonicMs() + holdTimeoutMs;
-    const tryNext = (index: number): void => {
-      if (client.destroyed) return;
-      const candidate = candidates[index];
-      if (!candidate) {
-        if (clock.monotonicMs() >= givenUpMs) client.destroy();
-        else clock.after(roundPauseMs, () => tryNext(0), { unref: true });
-        return;
-      }
-      const attempt = track(
-        createConnection({ host: candidate.host, port: candidate.port, noDelay: true, allowHalfOpen: true }),
-      );
-      backend = attempt;
-      let answeredBefore = answered.get(candidate.name);
-      // A backend that answers others is busy, not dead. Starting over would only add to its work.
-      const timer = clock.every(firstByteTimeoutMs, () => {
-        if (answered.get(candidate.name) === answeredBefore) attempt.destroy();
-        answeredBefore = answered.get(candidate.name);
-      });
-      for (const bytes of flight) attempt.write(bytes);
-      attempt.once('data', (first) => {
-        answering.set(attempt, candidate.name);
-        answered.set(candidate.name, (answered.get(candidate.name) ?? 0) + 1);
-        timer.cancel();
-        // From here on the backend knows better whether the client has authenticated, and closes it if need be.
-        connections.trust(client);
-        attempt.once('end', () => client.setTimeout(lingerMs, () => client.destroy()));
-        client.off('data', collect);
-        client.off('end', leave);
-        client.write(first);
-        client.pipe(attempt);
-        attempt.pipe(client);
-      });
-      attempt.once('close', () => {
-        timer.cancel();
-        if (answering.delete(attempt)) {
-          client.destroy();
-          return;
-        }
-        logger.debug('backend failed; trying the next', { backend: candidate.name });
-        tryNext(index + 1);
-      });
-    };
-    tryNext(0);
-  }
+  const forwarding: Forwarding = { ...options, answering, answered: new Map(), track, trust: connections.trust };
 
   await listen(server, options.listen);
   const { address: host, port } = server.address() as AddressInfo;
@@ -154,4 +89,81 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
       await stopped;
     },
   };
+}
+
+/** The state that all clients of one forwarder share. */
+interface Forwarding extends ForwarderOptions {
+  /** Connection → the name of its backend. */
+  readonly answering: Map<Socket, string>;
+  /** Backend name → how many connections it has answered. */
+  readonly answered: Map<string, number>;
+  /** Makes a socket end with the forwarder. */
+  track(socket: Socket): Socket;
+  /** Keeps a client's connection from being displaced by a flood of new ones. */
+  trust(client: Socket): void;
+}
+
+/** Sends the client's first flight to one candidate after the other, and joins the client to the first one that answers. */
+function forwardToFirstLive(client: Socket, candidates: readonly Backend[], forwarding: Forwarding): void {
+  const { answering, answered, track, trust, clock, logger } = forwarding;
+  const { firstByteTimeoutMs = 2000, holdTimeoutMs = 5000 } = forwarding;
+  const flight: Buffer[] = [];
+  let flightBytes = 0;
+  let backend: Socket | undefined;
+  const collect = (bytes: Buffer): void => {
+    flight.push(bytes);
+    flightBytes += bytes.length;
+    if (flightBytes >= firstFlightMaxBytes) client.pause();
+    backend?.write(bytes);
+  };
+  client.on('data', collect);
+  client.once('close', () => backend?.destroy());
+  // A client that leaves during the handshake gets no answer.
+  const leave = (): void => void client.destroy();
+  client.once('end', leave);
+
+  const givenUpMs = clock.monotonicMs() + holdTimeoutMs;
+  const tryNext = (index: number): void => {
+    if (client.destroyed) return;
+    const candidate = candidates[index];
+    if (!candidate) {
+      if (clock.monotonicMs() >= givenUpMs) client.destroy();
+      else clock.after(roundPauseMs, () => tryNext(0), { unref: true });
+      return;
+    }
+    const attempt = track(
+      createConnection({ host: candidate.host, port: candidate.port, noDelay: true, allowHalfOpen: true }),
+    );
+    backend = attempt;
+    let answeredBefore = answered.get(candidate.name);
+    // A backend that answers others is busy, not dead. Starting over would only add to its work.
+    const timer = clock.every(firstByteTimeoutMs, () => {
+      if (answered.get(candidate.name) === answeredBefore) attempt.destroy();
+      answeredBefore = answered.get(candidate.name);
+    });
+    for (const bytes of flight) attempt.write(bytes);
+    attempt.once('data', (first) => {
+      answering.set(attempt, candidate.name);
+      answered.set(candidate.name, (answered.get(candidate.name) ?? 0) + 1);
+      timer.cancel();
+      // From here on the backend knows better whether the client has authenticated, and closes it if need be.
+      trust(client);
+      attempt.once('end', () => client.setTimeout(lingerMs, () => client.destroy()));
+      client.off('data', collect);
+      client.off('end', leave);
+      client.write(first);
+      client.pipe(attempt);
+      attempt.pipe(client);
+    });
+    attempt.once('close', () => {
+      timer.cancel();
+      if (answering.delete(attempt)) {
+        client.destroy();
+        return;
+      }
+      logger.debug('backend failed; trying the next', { backend: candidate.name });
+      tryNext(index + 1);
+    });
+  };
+  tryNext(0);
 }

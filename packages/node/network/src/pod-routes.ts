@@ -49,31 +49,19 @@ const resyncMs = 60_000;
 export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const { client, clock, logger } = options;
   const informer = createInformer(client, nodes, { transform: placeOnly, clock, logger });
-  // The network of an earlier kubelet still works. A node that became NotReady at each restart would lose its endpoints.
-  const isAdopted = options.isManaged && existsSync(`/run/netns/${probeNamespace}`);
-  let problem = isAdopted
-    ? undefined
-    : 'the other nodes are not known yet; the group system:nodes needs permission to list and watch nodes';
+  const problems = createProblemReport(options);
   let cleanup: CleanupHook | undefined;
   let nudge = new AbortController();
   /** The monotonic time at which the next pass is due. */
   let passDueMs = 0;
-  let tablesProblem: string | undefined;
-  let lastFailure: string | undefined;
-  /** A single failure is normal when a pod's link is deleted during a pass. */
-  let repeatedFailure: string | undefined;
 
   const requestPass = (): void => void (passDueMs = 0);
   const requestPassNow = (): void => {
     requestPass();
     nudge.abort();
   };
-  const reportRepairs = (): void => options.onRepairProblem?.(tablesProblem ?? repeatedFailure);
   const keeper = createTableKeeper({
-    onProblem(found) {
-      tablesProblem = found;
-      reportRepairs();
-    },
+    onProblem: problems.setTablesProblem,
     // The rules in iptables live in a table of nftables too.
     onOtherTableChange: requestPass,
     clock,
@@ -85,11 +73,6 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
     runningAddresses: () => runningAddresses(options.pods.list()),
   });
 
-  const tell = (found: string | undefined): void => {
-    if (problem === undefined || problem === found) return;
-    problem = found;
-    options.changed();
-  };
   const converge = async (): Promise<void> => {
     if (clock.monotonicMs() < passDueMs) {
       network.checkSysctls();
@@ -103,12 +86,8 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
     const setsRoutes = informer.hasSynced() && clock.monotonicMs() >= passDueMs;
     const failure = await converge().then(() => undefined, messageOf);
     if (failure !== undefined) requestPass();
-    if (failure !== undefined && failure !== lastFailure)
-      logger.warn('failed to set up the pod network', { reason: failure });
-    repeatedFailure = lastFailure === undefined ? undefined : failure;
-    lastFailure = failure;
-    reportRepairs();
-    if (setsRoutes) tell(network.isConnected() ? undefined : failure);
+    problems.noteCheck(failure);
+    if (setsRoutes) problems.setNotReady(network.isConnected() ? undefined : failure);
   };
   const keep = async (signal: AbortSignal): Promise<void> => {
     signal.addEventListener('abort', () => nudge.abort());
@@ -147,10 +126,46 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
       await check();
       group.run('routes to pods', keep);
     },
-    problem: () => problem && `pod network not ready: ${problem}`,
+    problem: problems.describeNotReady,
     async close() {
       await keeper.close();
       await cleanup?.execute();
+    },
+  };
+}
+
+/** Decides which failures keep the node from becoming Ready, and which are reported as problems of repairs. */
+function createProblemReport(options: PodRoutesOptions) {
+  const { logger } = options;
+  // The network of an earlier kubelet still works. A node that became NotReady at each restart would lose its endpoints.
+  const isAdopted = options.isManaged && existsSync(`/run/netns/${probeNamespace}`);
+  let problem = isAdopted
+    ? undefined
+    : 'the other nodes are not known yet; the group system:nodes needs permission to list and watch nodes';
+  let tablesProblem: string | undefined;
+  let lastFailure: string | undefined;
+  /** A single failure is normal when a pod's link is deleted during a pass. */
+  let repeatedFailure: string | undefined;
+  const reportRepairs = (): void => options.onRepairProblem?.(tablesProblem ?? repeatedFailure);
+  return {
+    describeNotReady: () => problem && `pod network not ready: ${problem}`,
+    /** Has no effect once the network has been ready. */
+    setNotReady(found: string | undefined): void {
+      if (problem === undefined || problem === found) return;
+      problem = found;
+      options.changed();
+    },
+    setTablesProblem(found: string | undefined): void {
+      tablesProblem = found;
+      reportRepairs();
+    },
+    /** @param failure undefined if the check has succeeded */
+    noteCheck(failure: string | undefined): void {
+      if (failure !== undefined && failure !== lastFailure)
+        logger.warn('failed to set up the pod network', { reason: failure });
+      repeatedFailure = lastFailure === undefined ? undefined : failure;
+      lastFailure = failure;
+      reportRepairs();
     },
   };
 }
