@@ -1,14 +1,11 @@
 /** The pod network: CNI plugins, routes and VXLAN between nodes, egress, and forwarders. */
 export { type Cni, type CniSettings, cniConfigFile, openCni } from './machine/cni.ts';
 export { probeNamespace, removeMachineNetwork, writeCniConfig } from './machine/managed-network.ts';
-export type { KernelNetwork, Link } from './machine/kernel-network.ts';
-export { findLostLinks, findPodLinks, podLinkCorrections } from './machine/pod-links.ts';
-export { routeCorrections } from './machine/route-corrections.ts';
 export { podLinkSysctls } from './machine/sysctls.ts';
 export { answersProbe, placeOnly, watchPeers } from './peer-health.ts';
 export { chooseNetwork, type NetworkChoice } from './network-choice.ts';
 export { createPodRoutes, type PodRouteSettings } from './pod-routes.ts';
-export { type NodeIpv6, planRoutes } from './machine/route-plan.ts';
+export type { NodeIpv6 } from './machine/route-plan.ts';
 export { type EgressOptions, type EgressProviderName, startEgress } from './egress/egress.ts';
 export { defaultEgressLimits } from './egress/provider.ts';
 export { startConnectProxy } from './connect-proxy.ts';

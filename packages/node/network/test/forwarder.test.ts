@@ -2,12 +2,13 @@ import { once } from 'node:events';
 import { type AddressInfo, type Socket, createConnection, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
+import { createRecordingLogger, until } from '@flotilla/linux/test/support/bench';
 import { type Forwarder, startForwarder } from '@flotilla/network';
-import t from 'tap';
+import t, { type Test } from 'tap';
+import { awaitEnd, connectTo, findClosedPort, receive, squeezeBudget, startServer } from './support/sockets.ts';
 
 interface TestBackend {
   readonly port: number;
-  readonly connections: number;
   kill(): void;
 }
 
@@ -30,9 +31,6 @@ async function startBackend(t: { teardown(end: () => void): void }, name: string
   t.teardown(kill);
   return {
     port: (server.address() as AddressInfo).port,
-    get connections() {
-      return sockets.size;
-    },
     kill,
   };
 }
@@ -52,6 +50,21 @@ async function startWith(
   });
   t.teardown(() => forwarder.close());
   return forwarder;
+}
+
+/** A forwarder with its default timeouts on a manual clock, in front of two servers whose connections the test handles. */
+async function startWithServers(t: Test) {
+  const [first, second] = [await startServer(t), await startServer(t)];
+  const [clock, logger] = [createManualClock(), createRecordingLogger()];
+  const backends = Object.entries({ first, second }).map(([name, { host, port }]) => ({ name, host, port }));
+  const listen = { host: '127.0.0.1', port: 0 };
+  const forwarder = await startForwarder({ listen, backends: () => [...backends], clock, logger });
+  t.teardown(() => forwarder.close());
+  const open = async (server: typeof first) => ({
+    client: await connectTo(t, forwarder.port),
+    backend: await server.next(),
+  });
+  return { first, second, backends, clock, logger, forwarder, open };
 }
 
 async function ask(socket: Socket, line: string): Promise<string> {
@@ -141,12 +154,14 @@ void t.test('with no living backend the connection is closed in the end', async 
 });
 
 void t.test('a client that leaves takes its backend connection along', async (t) => {
-  const a = await startBackend(t, 'a');
-  const { port } = await startWith(t, [a.port]);
-  const socket = createConnection({ host: '127.0.0.1', port });
-  await ask(socket, 'x');
-  t.equal(a.connections, 1);
-  socket.destroy();
+  const { first, open } = await startWithServers(t);
+  const [answered, unanswered] = [await open(first), await open(first)];
+  answered.backend.write('x');
+  await receive(answered.client, 1);
+  for (const { client, backend } of [answered, unanswered]) {
+    client.resetAndDestroy();
+    t.equal(await awaitEnd(backend), 'end');
+  }
 });
 
 void t.test('a client that says nothing and leaves is let go', async (t) => {
@@ -166,7 +181,11 @@ void t.test('a port in use is a clear error, and close ends everything', async (
       clock: systemClock,
       logger: silentLogger,
     }),
-    { code: 'PORT_IN_USE' },
+    {
+      code: 'PORT_IN_USE',
+      message: `port ${a.port} on 127.0.0.1 is in use by another program`,
+      cause: { code: 'EADDRINUSE' },
+    },
   );
   const forwarder = await startWith(t, [a.port]);
   const socket = createConnection({ host: '127.0.0.1', port: forwarder.port });
@@ -176,4 +195,115 @@ void t.test('a port in use is a clear error, and close ends everything', async (
   await forwarder.close();
   await forwarder.close();
   await closed;
+});
+
+t.test(
+  'a backend that is silent for 2 s is given up, and the next one gets all that the client has sent',
+  async (t) => {
+    const { first, second, clock, logger, forwarder, open } = await startWithServers(t);
+    const { client, backend } = await open(first);
+    for (const part of ['one ', 'two ']) {
+      client.write(part);
+      t.equal(await receive(backend, 4), part);
+    }
+    await clock.advance(1999);
+    t.strictSame([logger.lines, forwarder.backendsInUse()], [[], new Set()]);
+    await clock.advance(1);
+    const next = await second.next();
+    t.equal(await receive(next, 8), 'one two ');
+    t.strictSame(logger.lines, [['debug', 'backend failed; trying the next', { backend: 'first' }]]);
+    next.write('hi');
+    await receive(client, 2);
+    t.strictSame([clock.pending, forwarder.backendsInUse()], [0, new Set(['second'])]);
+    client.end('three');
+    t.equal(await text(next), 'three', 'later bytes arrive once');
+  },
+);
+
+t.test('a backend that stops answering others is given up too', async (t) => {
+  const { first, second, clock, open } = await startWithServers(t);
+  const answer = async ({ client, backend }: Awaited<ReturnType<typeof open>>): Promise<void> => {
+    backend.write('x');
+    await receive(client, 1);
+  };
+  await answer(await open(first));
+  const waiting = await open(first);
+  await answer(await open(first));
+  await clock.advance(2000);
+  t.strictSame([second.accepted, clock.pending], [[], 1]);
+  await clock.advance(2000);
+  await answer({ ...waiting, backend: await second.next() });
+});
+
+t.test('after the first answer, either side may close its half of the connection', async (t) => {
+  const { first, forwarder, open } = await startWithServers(t);
+  const { client, backend } = await open(first);
+  backend.write('a');
+  await receive(client, 1);
+  client.end();
+  await awaitEnd(backend);
+  backend.end('late answer');
+  t.equal(await text(client), 'late answer');
+  await until(() => forwarder.backendsInUse().size === 0);
+
+  const other = await open(first);
+  other.backend.end('a');
+  await awaitEnd(other.client);
+  other.client.write('late request');
+  t.equal(await receive(other.backend, 12), 'late request');
+});
+
+t.test('a first flight beyond 64 KiB is read only after the answer, and arrives whole', async (t) => {
+  const { first, clock, open } = await startWithServers(t);
+  const { client, backend } = await open(first);
+  client.write('x'.repeat(65_536));
+  await receive(backend, 65_536);
+  client.write('more');
+  await clock.advance(0);
+  t.equal(backend.read(), null);
+  backend.write('a');
+  t.equal(await receive(backend, 4), 'more');
+});
+
+t.test('a client is held for 5 s while every backend refuses', async (t) => {
+  const { backends, clock, logger, forwarder } = await startWithServers(t);
+  backends.splice(0, 2, { name: 'dead', host: '127.0.0.1', port: await findClosedPort(t) });
+  const client = await connectTo(t, forwarder.port);
+  const attempts = (): number => logger.lines.filter(([, message]) => message.startsWith('backend failed')).length;
+  await until(() => attempts() === 1);
+  t.match(logger.lines[0], ['debug', 'forwarded connection broke', { reason: /ECONNREFUSED/ }]);
+  await clock.advance(25);
+  await until(() => attempts() === 2);
+  backends.length = 0;
+  client.end();
+  await awaitEnd(client);
+  await clock.advance(25);
+  t.strictSame([attempts(), clock.pending], [2, 0], 'nothing is tried for a client that has left');
+
+  const held = await connectTo(t, forwarder.port);
+  await until(() => clock.pending === 1);
+  await clock.advance(4999);
+  t.equal(clock.pending, 1);
+  await clock.advance(1);
+  t.strictSame([clock.pending, await awaitEnd(held)], [0, 'end']);
+});
+
+t.test("one backend's connections can be ended, and a flood ends only those that have no answer yet", async (t) => {
+  const { first, second, backends, logger, forwarder, open } = await startWithServers(t);
+  const toFirst = await open(first);
+  backends.reverse();
+  const [toSecond, unanswered] = [await open(second), await open(second)];
+  for (const { client, backend } of [toFirst, toSecond]) {
+    backend.write('a');
+    await receive(client, 1);
+  }
+  t.strictSame([forwarder.host, forwarder.backendsInUse()], ['127.0.0.1', new Set(['first', 'second'])]);
+  squeezeBudget(5);
+  await awaitEnd(unanswered.client);
+  t.match(logger.lines[0], ['warn', /too many open files/, { listener: 'API load balancer' }]);
+  forwarder.disconnect('first');
+  await awaitEnd(toFirst.client);
+  t.strictSame(forwarder.backendsInUse(), new Set(['second']));
+  await Promise.all([forwarder.close(), forwarder.stopped]);
+  t.equal(await awaitEnd(toSecond.backend), 'end');
 });

@@ -1,12 +1,7 @@
 import t from 'tap';
-import {
-  type KernelNetwork,
-  type Link,
-  findLostLinks,
-  findPodLinks,
-  podLinkCorrections,
-  routeCorrections,
-} from '@flotilla/network';
+import type { KernelNetwork, Link } from '../../dist/machine/kernel-network.js';
+import { findLostLinks, findPodLinks, podLinkCorrections } from '../../dist/machine/pod-links.js';
+import { routeCorrections } from '../../dist/machine/route-corrections.js';
 
 const node = { nodeAddress: '192.0.2.11', ownRanges: ['10.244.1.0/24'], clusterRanges: ['10.244.0.0/16'] };
 const route = { range: '10.244.2.0/24', via: '10.244.2.0', tunnelTo: '192.0.2.12' };
@@ -44,9 +39,12 @@ t.test('only what differs from the plan is corrected', (t) => {
       ['link delete', ...creation],
     ],
     ['a tunnel of an earlier address', withTunnel({ address: '02:f1:c0:00:02:63' }), ['link delete', ...creation]],
+    ['another kind of link', withTunnel({ linkinfo: {} }), ['link delete', ...creation]],
     ['a tunnel that is down', withTunnel({ flags: [] }), ['link set']],
     ['a larger MTU of the uplink', { links: [{ ...uplink, mtu: 9000 }, tunnel] }, ['link set']],
     ['no address', withTunnel({ addr_info: [] }), ['address replace']],
+    ['another address', withTunnel(link(3, dev, '10.244.9.0', { mtu: 1450 })), ['address replace']],
+    ['another next hop', { nodeRoutes: [{ dst: route.range, gateway: '10.244.9.0', dev }] }, ['route replace']],
     [
       'a route over another link',
       { nodeRoutes: [{ dst: route.range, gateway: route.via, dev: 'eth0' }] },
@@ -71,6 +69,25 @@ t.test('only what differs from the plan is corrected', (t) => {
     'the last other node has left',
   );
   t.end();
+});
+
+t.test('a node that has left loses its entries, and a neighbor needs no tunnel', async (t) => {
+  const direct = { range: '10.244.3.0/24', via: '192.0.2.13' };
+  const moved = { range: '10.244.4.0/24', via: '10.244.4.0', tunnelTo: '192.0.3.14' };
+  const describe = (...routes: Parameters<typeof routeCorrections>[0]) =>
+    routeCorrections(routes, node, whole).map(({ tool, command }) => `${tool} ${command}`);
+  t.strictSame(describe(direct, moved), [
+    `ip neighbour delete 10.244.2.0 dev ${dev}`,
+    `ip neighbour replace 10.244.4.0 lladdr 02:f1:c0:00:03:0e dev ${dev}`,
+    `bridge fdb delete ${peerMac} dev ${dev}`,
+    `bridge fdb replace 02:f1:c0:00:03:0e dev ${dev} dst 192.0.3.14`,
+    'ip route delete 10.244.2.0/24 proto 244',
+    'ip route replace 10.244.3.0/24 proto 244 via 192.0.2.13',
+    `ip route replace 10.244.4.0/24 proto 244 via 10.244.4.0 dev ${dev} onlink`,
+  ]);
+  const ipv6 = { range: 'fd00:244:3::/64', via: '2001:db8:0:0::13' };
+  const kernel = { ...whole, links: [uplink], nodeRoutes: [{ dst: ipv6.range, gateway: '2001:db8::13', dev: 'eth0' }] };
+  t.strictSame(routeCorrections([ipv6], node, kernel), [], 'an IPv6 address may be spelt in another way');
 });
 
 const ptp = link(7, 'veth0123abcd', '10.244.1.1', { link_netnsid: 4 });
@@ -113,3 +130,40 @@ t.test('a deleted link counts as lost only while its pod runs, and nothing has t
   t.same(findLostLinks(known, running, { ...whole, podRoutes: [{ dst: '10.244.1.5', dev: 'veth99999999' }] }), []);
   t.end();
 });
+
+t.test(
+  "a pod's link is known by its name, its routes to single addresses, and its routers in the pod CIDRs",
+  async (t) => {
+    const dualStack = { ...node, ownRanges: [...node.ownRanges, 'fd00:244:1::/64'] };
+    const addresses = [
+      { local: '10.244.1.1', prefixlen: 32, scope: 'global' },
+      { local: '10.244.1.2', prefixlen: 32, scope: 'host' },
+      { local: '203.0.113.1', prefixlen: 32, scope: 'global' },
+      { local: 'fd00:244:1::1', prefixlen: 128, scope: 'global' },
+    ];
+    const routes = ['10.244.1.5', 'fd00:244:1::5'].map((dst) => ({ dst, dev: ptp.ifname }));
+    const strangers = ['xveth0123abcd', 'veth0123abcde', 'veth0123abc', 'veth0af40106'];
+    const kernel = {
+      ...whole,
+      links: [{ ...ptp, addr_info: addresses }, ...strangers.map((name, index) => link(20 + index, name))],
+      podRoutes: [
+        ...routes,
+        ...['10.244.1.0/28', 'fd00:244:1::1'].map((dst) => ({ dst, dev: ptp.ifname })),
+        ...strangers.slice(0, -1).map((name) => ({ dst: '10.244.1.9', dev: name })),
+      ],
+    };
+    const found = findPodLinks([], dualStack, kernel);
+    const routers = ['10.244.1.1', 'fd00:244:1::1'];
+    t.strictSame(found, [{ name: ptp.ifname, index: 7, mtu: 1500, namespaceId: 4, routes, routers }]);
+    const damaged = { links: [uplink, ptp], podRoutes: [{ dst: '10.244.1.5', dev: 'eth0' }, ...routes.slice(1)] };
+    t.strictSame(
+      found.flatMap((one) => podLinkCorrections(one, damaged)),
+      [
+        { tool: 'ip', command: 'address replace fd00:244:1::1 dev veth0123abcd nodad' },
+        { tool: 'ip', command: 'route replace 10.244.1.5 dev veth0123abcd scope link' },
+      ],
+    );
+    const running = new Set(['10.244.1.5']);
+    t.strictSame(findLostLinks(found, running, whole), found, 'one running address is enough');
+  },
+);

@@ -1,0 +1,60 @@
+import t from 'tap';
+import type { Node } from '@flotilla/api';
+import { isWithin, planRoutes, tunnelMacOf } from '../../dist/machine/route-plan.js';
+import { createNode } from '../support/nodes.ts';
+
+function plan(node: Node) {
+  return planRoutes({
+    nodes: [node],
+    ownRanges: ['10.244.1.0/24', 'fd00:244:1::/64'],
+    clusterRanges: ['10.244.0.0/16', 'fd00:244::/32'],
+    directSubnets: ['192.0.2.11/24', '2001:db8::11/64'],
+  });
+}
+
+const routesTo = (addresses: readonly string[], ...ranges: readonly string[]) =>
+  plan(createNode('other', addresses, ranges));
+const [range, range6] = ['10.244.2.0/24', 'fd00:244:2::/64'];
+
+t.test('a neighbor is the router of its pods, and other nodes are behind the tunnel', async (t) => {
+  t.strictSame(routesTo(['192.0.3.12', '192.0.2.12'], range), [{ range, via: '192.0.2.12' }]);
+  t.strictSame(routesTo(['192.0.3.12'], '10.244.2.9/24'), [{ range, via: '10.244.2.0', tunnelTo: '192.0.3.12' }]);
+});
+
+t.test('each family has its own next hop, and the tunnel carries both over IPv4', async (t) => {
+  t.strictSame(routesTo(['2001:db8::12', '192.0.2.12'], range, range6), [
+    { range, via: '192.0.2.12' },
+    { range: range6, via: '2001:db8::12' },
+  ]);
+  t.strictSame(routesTo(['2001:db8:1::12', '192.0.2.12'], range6), [
+    { range: range6, via: 'fd00:244:2::', tunnelTo: '192.0.2.12' },
+  ]);
+  t.strictSame(routesTo(['2001:db8:1::12'], range6), []);
+});
+
+t.test(
+  "a Node gets no route for the machine's other traffic, for this node's pods, or to what is no address",
+  async (t) => {
+    for (const claimed of ['0.0.0.0/1', '192.0.2.0/25', '10.244.1.0/24', '10.244.1.128/25', '10.244.0.0/22', 'text'])
+      t.strictSame(routesTo(['192.0.2.12'], claimed), [], claimed);
+    for (const address of ['127.0.0.1', '192.0.2.12\nlink delete eth0']) t.strictSame(routesTo([address], range), []);
+  },
+);
+
+t.test('a Node without a pod CIDR or an InternalIP gets no route', async (t) => {
+  const node = createNode('other', ['192.0.2.12'], [range]);
+  const { status: _, ...unreported } = node;
+  const external = { ...node, status: { addresses: [{ type: 'ExternalIP', address: '192.0.2.12' }] } };
+  t.strictSame([{ ...node, spec: {} }, unreported, external].flatMap(plan), []);
+});
+
+t.test("a tunnel's MAC address contains its node's address", async (t) => {
+  t.equal(tunnelMacOf('10.0.255.7'), '02:f1:0a:00:ff:07');
+});
+
+t.test('an address or a whole range is within a range of its own family', async (t) => {
+  const inside = ['10.0.1.0', '10.0.1.255', '10.0.1.0/24', 'fd00::1'];
+  const outside = ['10.0.0.255', '10.0.2.0', '10.0.0.0/23', '::a00:101', 'fd01::1', 'text'];
+  const found = [...inside, ...outside].filter((text) => isWithin(text, ['broken', '10.0.1.0/24', 'fd00::/64']));
+  t.strictSame(found, inside);
+});
