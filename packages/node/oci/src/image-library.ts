@@ -120,44 +120,6 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
   const store = openImageStore(directory);
   const registry = createRegistryClient({ settings: registries, gatewaySocket: registryProxy, env, clock });
 
-  /** All names of an image, beginning with the given one. */
-  const recordsOf = (image: string): readonly ImageRecord[] => {
-    const id = imageIdPattern.exec(image)?.[1];
-    const name = id === undefined ? formatImageName(parseImageName(image)) : undefined;
-    const records = store.list();
-    const found = records.find((record) => (id === undefined ? record.name === name : record.id === `sha256:${id}`));
-    return found ? [found, ...records.filter((record) => record.id === found.id && record !== found)] : [];
-  };
-
-  const existing = (image: string): { readonly record: ImageRecord; readonly stored: StoredImage } => {
-    const [record] = recordsOf(image);
-    const stored = record && describe([record], new Set())?.stored;
-    if (!stored) throw new OperatingError('IMAGE_NOT_FOUND', `there is no image ${image}`);
-    return { record, stored };
-  };
-
-  const describe = (records: readonly ImageRecord[], held: ReadonlySet<string>) => {
-    const [first] = records;
-    const stored = first && store.read(first.manifest);
-    if (!stored || !stored.manifest.layers.every(store.hasBlob)) return undefined;
-    const [user = ''] = stored.config.user.split(':');
-    const isNumber = /^\d+$/.test(user);
-    const names = records.map(({ name }) => name).sort();
-    const image: Image = {
-      id: stored.id,
-      repo_tags: names.filter((name) => !name.includes('@')),
-      repo_digests: names.filter((name) => name.includes('@')),
-      size: first.size,
-      ...(isNumber && { uid: { value: Number(user) } }),
-      username: isNumber ? '' : user,
-      pinned: held.has(stored.id),
-      isLocal: records.some((record) => isLocalTag(record, records)),
-      ...(stored.config.healthcheck && { healthcheck: stored.config.healthcheck }),
-      ...(stored.config.volumes.length > 0 && { volumes: stored.config.volumes }),
-    };
-    return { image, stored };
-  };
-
   const forget = async (records: readonly ImageRecord[]): Promise<void> => {
     for (const { name } of records) store.forget(name);
     await store.sweep();
@@ -170,13 +132,14 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       const ids = [...new Set(records.map(({ id }) => id))];
       return ids.flatMap(
         (id) =>
-          describe(
+          describeImage(
+            store,
             records.filter((record) => record.id === id),
             held,
           )?.image ?? [],
       );
     },
-    find: (image) => describe(recordsOf(image), store.heldImages()),
+    find: (image) => describeImage(store, findRecords(store, image), store.heldImages()),
     async pull(image, { auth, shared, check, signal, use }) {
       const request = { name: parseImageName(image), digest: shared?.digest, auth, check, signal };
       const pullFrom = (from: RegistryClient) => pullImage({ store, registry: from, platform, clock }, request, use);
@@ -191,12 +154,14 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
     save: (images) =>
       writeArchive(
         store,
-        images.map((image) => existing(image).record).map(({ name, manifest }) => ({ name, digest: manifest })),
+        images
+          .map((image) => requireImage(store, image).record)
+          .map(({ name, manifest }) => ({ name, digest: manifest })),
       ),
     async tag(image, given) {
       const name = formatImageName(parseTag(given));
       await store.name({
-        ...existing(image).record,
+        ...requireImage(store, image).record,
         name,
         index: undefined,
         isPulled: false,
@@ -206,19 +171,62 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
     },
     async push(image, options) {
       const name = parseTag(image);
-      const { record, stored } = existing(image);
+      const { record, stored } = requireImage(store, image);
       const request = { ...options, name, tag: name.version.tag };
       return pushImage({ store, registry, image: stored, digest: record.manifest }, request);
     },
     download: registry.download,
-    remove: (image) => forget(recordsOf(image)),
+    remove: (image) => forget(findRecords(store, image)),
     async removeTag(image) {
-      const records = recordsOf(image);
+      const records = findRecords(store, image);
       const hasOtherTag = records.slice(1).some(({ name }) => !name.includes('@'));
       await forget(hasOtherTag && !imageIdPattern.test(image) ? records.slice(0, 1) : records);
     },
     close: () => registry.close(),
   };
+}
+
+/** All names of an image, beginning with the given one. */
+function findRecords(store: ImageStore, image: string): readonly ImageRecord[] {
+  const id = imageIdPattern.exec(image)?.[1];
+  const name = id === undefined ? formatImageName(parseImageName(image)) : undefined;
+  const records = store.list();
+  const found = records.find((record) => (id === undefined ? record.name === name : record.id === `sha256:${id}`));
+  return found ? [found, ...records.filter((record) => record.id === found.id && record !== found)] : [];
+}
+
+/** @throws OperatingError `IMAGE_NOT_FOUND` */
+function requireImage(
+  store: ImageStore,
+  image: string,
+): { readonly record: ImageRecord; readonly stored: StoredImage } {
+  const [record] = findRecords(store, image);
+  const stored = record && describeImage(store, [record], new Set())?.stored;
+  if (!stored) throw new OperatingError('IMAGE_NOT_FOUND', `there is no image ${image}`);
+  return { record, stored };
+}
+
+/** Returns undefined if a part of the image is missing. @param held the ids of the images that containers use */
+function describeImage(store: ImageStore, records: readonly ImageRecord[], held: ReadonlySet<string>) {
+  const [first] = records;
+  const stored = first && store.read(first.manifest);
+  if (!stored || !stored.manifest.layers.every(store.hasBlob)) return undefined;
+  const [user = ''] = stored.config.user.split(':');
+  const isNumber = /^\d+$/.test(user);
+  const names = records.map(({ name }) => name).sort();
+  const image: Image = {
+    id: stored.id,
+    repo_tags: names.filter((name) => !name.includes('@')),
+    repo_digests: names.filter((name) => name.includes('@')),
+    size: first.size,
+    ...(isNumber && { uid: { value: Number(user) } }),
+    username: isNumber ? '' : user,
+    pinned: held.has(stored.id),
+    isLocal: records.some((record) => isLocalTag(record, records)),
+    ...(stored.config.healthcheck && { healthcheck: stored.config.healthcheck }),
+    ...(stored.config.volumes.length > 0 && { volumes: stored.config.volumes }),
+  };
+  return { image, stored };
 }
 
 /** The version of ARM's instructions that Node was built for, which the machine runs in any case. */

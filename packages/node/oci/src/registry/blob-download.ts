@@ -9,7 +9,8 @@ import { commitDraft, draftPath, draftPollMs, isBeingMade, releaseDraft, takeOve
 import { NoSpaceError, checkSpace, spaceGuard } from '../store/free-space.ts';
 import type { ImageStore } from '../store/image-store.ts';
 import type { Descriptor } from '../format/manifest.ts';
-import type { RegistryClient, RegistryRequest } from './client.ts';
+import type { RegistryClient } from './client.ts';
+import type { RegistryRequest } from './exchange.ts';
 
 export interface BlobSource {
   readonly registry: RegistryClient;

@@ -24,7 +24,8 @@ import {
   type Platform,
   documentMaxBytes,
 } from '../format/manifest.ts';
-import type { RegistryClient, RegistryRequest } from './client.ts';
+import type { RegistryClient } from './client.ts';
+import type { RegistryRequest } from './exchange.ts';
 
 export interface PullOptions {
   readonly store: ImageStore;

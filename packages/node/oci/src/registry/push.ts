@@ -8,7 +8,8 @@ import { type Descriptor, digestOf, layerTypes, manifestTypes, parseDocument } f
 import { layerTypeOf } from '../layers/streams.ts';
 import { draftPath } from '../store/drafts.ts';
 import type { ImageStore, StoredImage } from '../store/image-store.ts';
-import type { RegistryClient, RegistryRequest } from './client.ts';
+import type { RegistryClient } from './client.ts';
+import type { RegistryRequest } from './exchange.ts';
 
 export interface PushRequest extends RegistryRequest {
   readonly tag: string;

@@ -136,6 +136,46 @@ export function openImageStore(directory: string): ImageStore {
     return storedImage(manifest, parseImageConfig(configBytes));
   };
 
+  const { sweep, usedBytes, garbageBytes } = createCollector(directory, { list, read, readHolds });
+
+  return {
+    directory,
+    list,
+    async name(record) {
+      const before = readJson(namePath(record.name), isImageRecord);
+      await writeDurably(namePath(record.name), JSON.stringify(record));
+      if (before && before.manifest !== record.manifest && garbageBytes() > maxGarbageBytes) await sweep();
+    },
+    forget: (name) => rmSync(namePath(name), { force: true }),
+    read,
+    blobPath,
+    hasBlob: ({ digest, size }) => statSync(blobPath(digest), { throwIfNoEntry: false })?.size === size,
+    async writeBlob(bytes) {
+      const digest = digestOf(bytes);
+      await writeDurably(blobPath(digest), bytes);
+      return digest;
+    },
+    layerPath: (users, chain) => join(layers, users, hexOf(chain)),
+    hold(hold) {
+      const path = join(holds, `${randomBytes(8).toString('hex')}.json`);
+      writeJson(path, hold);
+      return () => rmSync(path, { force: true });
+    },
+    heldImages: () => new Set(readHolds().flatMap(({ image }) => image ?? [])),
+    usedBytes,
+    sweep,
+  };
+}
+
+interface Roots extends Pick<ImageStore, 'list' | 'read'> {
+  /** The holds whose holders are alive. */
+  readHolds(): readonly Hold[];
+}
+
+/** Measures the store, and removes the blobs and layers that none of the roots needs. */
+function createCollector(directory: string, { list, read, readHolds }: Roots) {
+  const [blobs, layers] = [join(directory, 'blobs/sha256'), join(directory, 'layers')];
+
   /** Paths below the store's directory. */
   const needed = (): ReadonlySet<string> => {
     const images = list().map((record) => ({ record, image: read(record.manifest) }));
@@ -182,33 +222,7 @@ export function openImageStore(directory: string): ImageStore {
     for (const name of old) await removeTree(join(directory, name));
   }
 
-  return {
-    directory,
-    list,
-    async name(record) {
-      const before = readJson(namePath(record.name), isImageRecord);
-      await writeDurably(namePath(record.name), JSON.stringify(record));
-      if (before && before.manifest !== record.manifest && bytesOf(findGarbage()) > maxGarbageBytes) await sweep();
-    },
-    forget: (name) => rmSync(namePath(name), { force: true }),
-    read,
-    blobPath,
-    hasBlob: ({ digest, size }) => statSync(blobPath(digest), { throwIfNoEntry: false })?.size === size,
-    async writeBlob(bytes) {
-      const digest = digestOf(bytes);
-      await writeDurably(blobPath(digest), bytes);
-      return digest;
-    },
-    layerPath: (users, chain) => join(layers, users, hexOf(chain)),
-    hold(hold) {
-      const path = join(holds, `${randomBytes(8).toString('hex')}.json`);
-      writeJson(path, hold);
-      return () => rmSync(path, { force: true });
-    },
-    heldImages: () => new Set(readHolds().flatMap(({ image }) => image ?? [])),
-    usedBytes: () => bytesOf(candidates()),
-    sweep,
-  };
+  return { sweep, usedBytes: () => bytesOf(candidates()), garbageBytes: () => bytesOf(findGarbage()) };
 }
 
 /**
