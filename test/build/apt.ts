@@ -1,7 +1,7 @@
 /** An image with this machine's apt and dpkg, and a repository with one package that gives its file to another user. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import type { Files } from './projects.ts';
+import type { Files } from '@flotilla/oci/test/support/build-files';
 
 const programs = [
   ...['apt-get', 'dpkg', 'dpkg-deb', 'dpkg-split', 'tar', 'diff'].map((name) => `/usr/bin/${name}`),

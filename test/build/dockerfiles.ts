@@ -8,7 +8,7 @@
 import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
 import { tarOf } from '@flotilla/oci/test/support/image-bench';
-import type { Files } from './projects.ts';
+import type { Files } from '@flotilla/oci/test/support/build-files';
 
 export interface Project {
   readonly name: string;

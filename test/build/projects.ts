@@ -1,12 +1,13 @@
 /** Build contexts, and a builder in this process. */
-import { chmodSync, mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import { openBuildSandbox } from '@flotilla/cluster/build-sandbox';
 import { removeTree } from '@flotilla/linux';
 import { openImageLibrary } from '@flotilla/oci';
 import { type BuildRequest, build } from '@flotilla/oci/build';
+import { type Files, writeFiles } from '@flotilla/oci/test/support/build-files';
 import {
   type ImageContent,
   type LayerEntry,
@@ -16,24 +17,6 @@ import {
   writeImageArchive,
 } from '@flotilla/oci/test/support/image-bench';
 import type { Teardown } from '../e2e/support/cluster.ts';
-
-/** Path → content, or a symlink, or content with a mode. */
-export type Files = Readonly<
-  Record<string, string | Buffer | { readonly link: string } | { readonly text: string; readonly mode: number }>
->;
-
-export function writeFiles(directory: string, files: Files): void {
-  for (const [name, file] of Object.entries(files)) {
-    const path = join(directory, name);
-    mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
-    if (typeof file === 'string' || Buffer.isBuffer(file)) writeFileSync(path, file);
-    else if ('link' in file) symlinkSync(file.link, path);
-    else {
-      writeFileSync(path, file.text);
-      chmodSync(path, file.mode);
-    }
-  }
-}
 
 const programs = 'chmod chown dd env grep head hostname ip ln mkdir mount mv nc nslookup rm test timeout unshare wget';
 

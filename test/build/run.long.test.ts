@@ -8,10 +8,11 @@ import { join } from 'node:path';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { hasOtherUsers, isRoot, plainUser, runAgain, userWithRange } from '@flotilla/runtime/test/support/other-users';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { writeFiles } from '@flotilla/oci/test/support/build-files';
 import t from 'tap';
 import { missingTools } from '../e2e/support/tools.ts';
 import { aptProject } from './apt.ts';
-import { openBuilder, writeFiles } from './projects.ts';
+import { openBuilder } from './projects.ts';
 
 await t.test('RUN', { skip: whereAllowed.skip || missingTools('busybox', 'nft') }, async (t) => {
   const { build, directory, newContext } = await openBuilder(t);

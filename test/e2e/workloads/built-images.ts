@@ -2,7 +2,8 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { writeBaseArchive, writeFiles } from '../../build/projects.ts';
+import { writeFiles } from '@flotilla/oci/test/support/build-files';
+import { writeBaseArchive } from '../../build/projects.ts';
 import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
 import { apply, serviceUrl, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';

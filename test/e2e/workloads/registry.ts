@@ -4,7 +4,7 @@ import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
 import { openBuildah } from '../../build/buildah.ts';
-import { writeFiles } from '../../build/projects.ts';
+import { writeFiles } from '@flotilla/oci/test/support/build-files';
 import { skipWithout } from '../../tools/programs.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { outputOf, tryFetchText } from '../support/objects.ts';

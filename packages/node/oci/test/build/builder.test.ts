@@ -6,14 +6,14 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { pruneBuildCache } from '@flotilla/oci/build';
-import { tarOf } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
-import { missingTools } from '../e2e/support/tools.ts';
-import { type BuildResult, openBuilder, writeFiles } from './projects.ts';
+import { writeFiles } from '../support/build-files.ts';
+import { type BuildResult, openBuilder } from '../support/builder.ts';
+import { tarOf } from '../support/image-bench.ts';
 
 const textsOf = ({ files }: BuildResult): string => [...files.values()].map(({ text }) => text).join();
 
-t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
+t.test('the builder', async (t) => {
   const { build, directory, library, newContext } = await openBuilder(t);
   const outside = join(directory, 'outside');
   writeFiles(outside, { canary: 'CANARY' });
@@ -55,7 +55,7 @@ t.test('the builder', { skip: missingTools('busybox') }, async (t) => {
     }
     await t.rejects(build({ Dockerfile: '# syntax=other/frontend\nFROM base' }), { message: /:1: the directive/ });
     const blocking = newContext({});
-    execFileSync('busybox', ['mkfifo', join(blocking, '.dockerignore')]);
+    execFileSync('mkfifo', [join(blocking, '.dockerignore')]);
     await t.rejects(build(blocking, { dockerfileText: 'FROM base' }), { message: /not a regular file/ });
     await t.rejects(build({ Dockerfile: 'FROM base AS a' }, { target: 'b' }), { message: /named stages are: a$/ });
     t.equal(library.find('built'), undefined);
