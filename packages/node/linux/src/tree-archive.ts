@@ -9,14 +9,14 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
-import { OperatingError, markHandled } from '@flotilla/base';
+import { OperatingError, markHandled, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 import { hasSubordinateIds, newUserNamespaceArgs } from './user-namespace.ts';
 
 const isLinux = process.platform === 'linux';
 /** The end of a program's messages that is kept. */
-const maxMessageLength = 4_000;
+const messageMaxBytes = 4_000;
 
 /**
  * The extended attributes that belong to the files. The others, such as SELinux labels, belong to a machine, and no archive may set them.
@@ -175,7 +175,7 @@ function startIn(directory: string, script: string, signal: AbortSignal, argumen
   child.stdin.on('error', () => child.stdin.destroy());
   const kill = (): void => void child.kill('SIGKILL');
   signal.addEventListener('abort', kill);
-  const ended = Promise.all([readTail(child.stderr), once(child, 'exit')])
+  const ended = Promise.all([readTail(child.stderr, messageMaxBytes), once(child, 'exit')])
     .then(([messages]) => ({ code: child.exitCode, messages: messages.trim() }))
     .finally(() => signal.removeEventListener('abort', kill));
   markHandled(ended);
@@ -187,10 +187,4 @@ async function runIn(directory: string, script: string, signal: AbortSignal): Pr
   stdin.end();
   const [output, exit] = await Promise.all([readTail(stdout), ended]);
   return { ...exit, output };
-}
-
-async function readTail(stream: Readable): Promise<string> {
-  let tail = '';
-  for await (const text of stream.setEncoding('utf8')) tail = (tail + String(text)).slice(-maxMessageLength);
-  return tail;
 }
