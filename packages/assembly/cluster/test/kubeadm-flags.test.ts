@@ -4,8 +4,8 @@ import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
-import { readKubeletConfig } from '../dist/components/worker/kubelet-config-file.js';
-import { serveHealthz } from '../dist/components/worker/kubelet-healthz.js';
+import { readKubeletConfig } from '../dist/components/node/kubelet-config-file.js';
+import { serveHealthz } from '../dist/components/node/kubelet-healthz.js';
 
 t.test('a KubeletConfiguration becomes flags, and its unsupported fields are named', async (t) => {
   const directory = t.testdir();

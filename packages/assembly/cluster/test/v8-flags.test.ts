@@ -55,7 +55,7 @@ t.test('threads of a process that was begun with less keep that', { skip }, asyn
 });
 
 t.test("a burst of work does not make a kubelet's young generation grow", async (t) => {
-  const component = new URL('../dist/components/worker/kubelet.js', import.meta.url).href;
+  const component = new URL('../dist/components/node/kubelet.js', import.meta.url).href;
   const burst = `
     import { getHeapSpaceStatistics } from 'node:v8';
     import { kubelet } from '${component}';

@@ -1,6 +1,6 @@
 /** The one way to run a cluster: plan the components of a spec, and hand them to the component manager. */
 import { type Clock, OperatingError, markHandled, sleep } from '@flotilla/base';
-import type { Outputs, Shared } from '../components/component.ts';
+import type { Outputs, Shared } from '../manager/component.ts';
 import type { ProcessControl, ProcessEvent } from '../manager/supervised-process.ts';
 import { planComponents } from '../plan/catalog.ts';
 import type { ClusterSpec } from '../spec.ts';

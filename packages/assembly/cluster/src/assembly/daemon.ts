@@ -4,12 +4,12 @@
  */
 import { OperatingError, type Running, createLogger, isRecord, messageOf, sleep, systemClock } from '@flotilla/base';
 import { saveCodeCache } from '../code-cache.ts';
-import { type ComponentInput, type Daemon, type Started, startDaemon } from '../components/component.ts';
+import { type ComponentInput, type Daemon, type Started, startDaemon } from '../manager/component.ts';
 import { acceptFromSupervisor } from '../manager/hand-over.ts';
 import { tellSupervisor } from '../manager/supervised-process.ts';
 import { catalog } from '../plan/catalog.ts';
 
-export type { Daemon } from '../components/component.ts';
+export type { Daemon } from '../manager/component.ts';
 
 /** A component that has a command: `flotilla KIND`. */
 export interface DaemonCommand {

@@ -6,7 +6,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Logger, endAfter, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
-import { type AdminClients, provided } from '../components/component.ts';
+import { type AdminClients, provided } from '../manager/component.ts';
 import { type ClusterSpec, type StoreSpec, kubernetesTimings, loopback } from '../spec.ts';
 import { makeStateDirectory, stateDirectoryAt } from '../state/state-directory.ts';
 import { type Assembly, assembleCluster } from './assemble.ts';

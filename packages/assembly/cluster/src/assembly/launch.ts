@@ -19,7 +19,7 @@ import {
   type Shared,
   type Started,
   startComponent,
-} from '../components/component.ts';
+} from '../manager/component.ts';
 import { sizedEnvironment } from '../components/v8-flags.ts';
 import type { ComponentInstance } from '../manager/component-manager.ts';
 import {

@@ -3,7 +3,7 @@ import { type ConfigMap, addonSettings, configMaps, isAddonEnabled } from '@flot
 import { type ApiClient, type Informer, createInformer, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, type Logger, createTaskGroup, timeoutSignal } from '@flotilla/base';
 import { startWithClient } from './api-client.ts';
-import { type Component, type Started, adminApi } from './component.ts';
+import { type Component, type Started, adminApi } from '../manager/component.ts';
 
 export interface AddonWatchOptions {
   /** Default: it uses the administrator's client. */

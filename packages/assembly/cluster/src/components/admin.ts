@@ -4,7 +4,7 @@ import { createRenewableClient } from '@flotilla/api-client';
 import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import type { StoreTlsFiles } from '../spec.ts';
-import type { AdminClients, Component } from './component.ts';
+import type { AdminClients, Component } from '../manager/component.ts';
 
 export interface StoreAccess {
   readonly endpoints: readonly string[];

@@ -11,7 +11,7 @@ import { clientMetrics } from '@flotilla/api-client/monitoring';
 import { OperatingError, type OptionTable, type OptionValues, durationMs, endAfter, endAll } from '@flotilla/base';
 import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import type { Metrics } from '@flotilla/base/metrics';
-import { type StartedDaemon, logLevelOption } from './component.ts';
+import { type StartedDaemon, logLevelOption } from '../manager/component.ts';
 
 export const clientFlags = {
   'api-transport': {

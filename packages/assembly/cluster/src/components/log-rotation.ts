@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { copyFile, readdir, rename, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createTaskGroup, messageOf, sleep } from '@flotilla/base';
-import type { Component } from './component.ts';
+import type { Component } from '../manager/component.ts';
 
 export interface LogRotationOptions {
   readonly directory: string;

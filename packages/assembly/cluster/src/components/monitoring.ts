@@ -27,8 +27,8 @@ import {
   processMetrics,
 } from '@flotilla/base/metrics';
 import { type FrontProxySettings, frontProxies, frontProxyNames, frontProxyOptionTable } from '@flotilla/wire';
-import type { StartedDaemon } from './component.ts';
-import { selfSignedCertificate } from './self-signed.ts';
+import type { StartedDaemon } from '../manager/component.ts';
+import { selfSignedCertificate } from '../pki/self-signed.ts';
 
 const file = (help: string) => ({ kind: 'string', placeholder: 'FILE', help }) as const;
 

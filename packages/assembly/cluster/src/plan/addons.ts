@@ -3,11 +3,11 @@
  * run only while it is enabled. A controller is one component, in the group `control-plane`.
  */
 import type { AddonSwitch } from '@flotilla/api';
-import * as dataPlane from './data-plane.ts';
+import * as dataPlane from '../../../machines/src/plan/data-plane.ts';
 import { type CatalogEntry, entry } from './entry.ts';
-import * as gateway from './gateway.ts';
+import * as gateway from '../../../local-cluster/src/plan/localhost.ts';
 import { admin } from './planning.ts';
-import * as server from './server.ts';
+import * as server from './control-plane.ts';
 
 export interface Addon extends AddonSwitch {
   /** Its line in `flotilla addons list`. */
@@ -29,7 +29,7 @@ export const addons: readonly Addon[] = [
         kind: 'capacity',
         restartsOnRenewal: true,
         group: 'control-plane',
-        load: async () => (await import('../components/capacity.ts')).capacity,
+        load: async () => (await import('../components/addons/capacity.ts')).capacity,
         identities: () => [server.capacityIdentity],
         plan: (input) => server.planAddon(input, server.capacityIdentity),
       }),
@@ -44,7 +44,7 @@ export const addons: readonly Addon[] = [
         kind: 'compose',
         restartsOnRenewal: true,
         group: 'control-plane',
-        load: async () => (await import('../components/compose.ts')).compose,
+        load: async () => (await import('../components/addons/compose.ts')).compose,
         identities: () => [server.composeIdentity],
         plan: server.planCompose,
       }),
@@ -59,13 +59,13 @@ export const addons: readonly Addon[] = [
         kind: 'ingress',
         group: 'agent',
         summary: 'run an ingress controller',
-        load: async () => (await import('../components/worker/ingress.ts')).ingress,
+        load: async () => (await import('../components/node/ingress.ts')).ingress,
         identities: dataPlane.ingressIdentities,
         plan: dataPlane.planIngress,
       }),
       entry({
         kind: 'host-ingress',
-        load: async () => (await import('../components/gateway/host-access.ts')).hostIngress,
+        load: async () => (await import('../../../local-cluster/src/components/host-access.ts')).hostIngress,
         plan: gateway.planHostIngress,
       }),
     ],
@@ -81,7 +81,7 @@ export const addons: readonly Addon[] = [
         kind: 'multicluster',
         restartsOnRenewal: true,
         group: 'control-plane',
-        load: async () => (await import('../components/multicluster.ts')).multicluster,
+        load: async () => (await import('../components/addons/multicluster.ts')).multicluster,
         identities: () => [server.multiclusterIdentity, server.hubIdentity],
         certificates: () => [server.hubCertificate],
         plan: server.planMulticluster,
@@ -97,7 +97,7 @@ export const addons: readonly Addon[] = [
         kind: 'multicluster-agent',
         restartsOnRenewal: true,
         group: 'control-plane',
-        load: async () => (await import('../components/multicluster-agent.ts')).multiclusterAgent,
+        load: async () => (await import('../components/addons/multicluster-agent.ts')).multiclusterAgent,
         plan: (input) => server.planAddon(input, admin),
       }),
     ],
@@ -109,7 +109,7 @@ export const addons: readonly Addon[] = [
     components: [
       entry({
         kind: 'image-registry',
-        load: async () => (await import('../components/gateway/image-registry.ts')).imageRegistry,
+        load: async () => (await import('../../../local-cluster/src/components/image-registry.ts')).imageRegistry,
         plan: gateway.planImageRegistry,
       }),
     ],
@@ -121,7 +121,7 @@ export const addons: readonly Addon[] = [
     components: [
       entry({
         kind: 'storage-class',
-        load: async () => (await import('../components/gateway/default-objects.ts')).storageClass,
+        load: async () => (await import('../../../local-cluster/src/components/default-objects.ts')).storageClass,
         plan: gateway.planStorageClass,
       }),
     ],

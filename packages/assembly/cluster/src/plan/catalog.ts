@@ -5,23 +5,23 @@
  *
  * A component's code is loaded only where it runs. `packages/cli/scripts/bundle.js` finds a daemon's by its name: `KIND.ts`.
  */
-import type { AnyComponent, Outputs } from '../components/component.ts';
+import type { AnyComponent, Outputs } from '../manager/component.ts';
 import type { ClusterSpec } from '../spec.ts';
 import { stateDirectoryAt } from '../state/state-directory.ts';
 import { addons } from './addons.ts';
-import * as bootstrap from './bootstrap.ts';
-import * as dataPlane from './data-plane.ts';
+import * as bootstrap from './credentials.ts';
+import * as dataPlane from '../../../machines/src/plan/data-plane.ts';
 import { type CatalogEntry, entry } from './entry.ts';
-import * as gateway from './gateway.ts';
+import * as gateway from '../../../local-cluster/src/plan/localhost.ts';
 import { groupedPlans } from './groups.ts';
-import * as host from './host.ts';
+import * as host from '../../../machines/src/plan/upkeep.ts';
 import { type ComponentPlan, admin, isHost } from './planning.ts';
-import * as server from './server.ts';
-import * as worker from './worker.ts';
+import * as server from './control-plane.ts';
+import * as worker from './node.ts';
 
-const credentials = () => import('../components/credentials.ts');
+const credentials = () => import('../pki/credential-jobs.ts');
 const addonWatch = async () => (await import('../components/addon-watch.ts')).addonWatch;
-const hostAccess = () => import('../components/gateway/host-access.ts');
+const hostAccess = () => import('../../../local-cluster/src/components/host-access.ts');
 
 /** Components whose dependencies are ready are launched in this order. */
 export const catalog: readonly CatalogEntry[] = [
@@ -39,7 +39,7 @@ export const catalog: readonly CatalogEntry[] = [
   entry({ kind: 'kubeconfigs', load: async () => (await credentials()).kubeconfigs, plan: bootstrap.planKubeconfigs }),
   entry({
     kind: 'namespaces',
-    load: async () => (await import('../components/gateway/namespaces.ts')).clusterNamespaces,
+    load: async () => (await import('../../../local-cluster/src/components/namespaces.ts')).clusterNamespaces,
     plan: gateway.planNamespaces,
   }),
   entry({
@@ -49,18 +49,18 @@ export const catalog: readonly CatalogEntry[] = [
   }),
   entry({
     kind: 'loopback-balancer',
-    load: async () => (await import('../components/host/loopback-balancer.ts')).loopbackBalancer,
+    load: async () => (await import('../../../machines/src/components/loopback-balancer.ts')).loopbackBalancer,
     plan: host.planLoopbackBalancer,
   }),
   entry({
     kind: 'brain',
     summary: "run one member of the replicated store; takes etcd's flags (also: brain restore, brain snapshot status)",
-    load: async () => (await import('../components/brain.ts')).brain,
+    load: async () => (await import('../components/control-plane/brain.ts')).brain,
     plan: server.planMember,
   }),
   entry({
     kind: 'memory-brain',
-    load: async () => (await import('../components/memory-brain.ts')).memoryBrain,
+    load: async () => (await import('../components/control-plane/memory-brain.ts')).memoryBrain,
     plan: server.planMemoryMember,
   }),
   entry({
@@ -68,7 +68,7 @@ export const catalog: readonly CatalogEntry[] = [
     restartsOnRenewal: true,
     group: 'control-plane',
     summary: 'run one API server',
-    load: async () => (await import('../components/apiserver.ts')).apiServer,
+    load: async () => (await import('../components/control-plane/apiserver.ts')).apiServer,
     certificates: server.apiServerCertificates,
     plan: server.planApiServer,
   }),
@@ -77,7 +77,7 @@ export const catalog: readonly CatalogEntry[] = [
     restartsOnRenewal: true,
     group: 'control-plane',
     summary: 'run one scheduler; several elect a leader',
-    load: async () => (await import('../components/scheduler.ts')).scheduler,
+    load: async () => (await import('../components/control-plane/scheduler.ts')).scheduler,
     identities: () => [server.schedulerIdentity],
     plan: server.planScheduler,
   }),
@@ -86,7 +86,7 @@ export const catalog: readonly CatalogEntry[] = [
     restartsOnRenewal: true,
     group: 'control-plane',
     summary: 'run one controller manager; several elect a leader',
-    load: async () => (await import('../components/controllers.ts')).controllers,
+    load: async () => (await import('../components/control-plane/controllers.ts')).controllers,
     identities: () => [server.controllersIdentity],
     plan: server.planControllers,
   }),
@@ -94,20 +94,20 @@ export const catalog: readonly CatalogEntry[] = [
     kind: 'node-credential',
     restartsOnRenewal: true,
     group: 'agent',
-    load: async () => (await import('../components/host/node-credential.ts')).nodeCredential,
+    load: async () => (await import('../../../machines/src/components/node-credential.ts')).nodeCredential,
     plan: host.planNodeCredential,
   }),
   entry({
     kind: 'server-list',
     group: 'agent',
-    load: async () => (await import('../components/host/server-list.ts')).serverList,
+    load: async () => (await import('../../../machines/src/components/server-list.ts')).serverList,
     plan: host.planServerList,
   }),
   entry({
     kind: 'dns',
     group: 'agent',
     summary: 'run one cluster DNS server',
-    load: async () => (await import('../components/worker/dns.ts')).dns,
+    load: async () => (await import('../components/node/dns.ts')).dns,
     identities: () => [gateway.dnsIdentity],
     plan: (input) => [...gateway.planDns(input), ...dataPlane.planHostDns(input)],
   }),
@@ -115,7 +115,7 @@ export const catalog: readonly CatalogEntry[] = [
     kind: 'kubelet',
     group: 'agent',
     summary: 'run the kubelet of one node',
-    load: async () => (await import('../components/worker/kubelet.ts')).kubelet,
+    load: async () => (await import('../components/node/kubelet.ts')).kubelet,
     identities: worker.kubeletIdentities,
     certificates: worker.kubeletCertificates,
     plan: worker.planKubelet,
@@ -124,21 +124,21 @@ export const catalog: readonly CatalogEntry[] = [
     kind: 'proxy',
     group: 'agent',
     summary: 'run the Service proxy of one node',
-    load: async () => (await import('../components/worker/proxy.ts')).proxy,
+    load: async () => (await import('../components/node/proxy.ts')).proxy,
     identities: () => [worker.proxyIdentity],
     plan: worker.planProxy,
   }),
   entry({
     kind: 'nodes',
     summary: 'simulate many nodes that run nothing, for tests at scale',
-    load: async () => (await import('../components/nodes.ts')).simulatedNodes,
+    load: async () => (await import('../components/node/nodes.ts')).simulatedNodes,
     identities: worker.simulatedNodesIdentities,
     plan: worker.planSimulatedNodes,
   }),
   entry({
     kind: 'certificate-renewal',
     restartsOnRenewal: true,
-    load: async () => (await import('../components/certificate-renewal.ts')).certificateRenewal,
+    load: async () => (await import('../pki/certificate-renewal.ts')).certificateRenewal,
     plan: bootstrap.planCertificateRenewal,
   }),
   entry({
@@ -156,70 +156,70 @@ export const catalog: readonly CatalogEntry[] = [
   entry({
     kind: 'member-upkeep',
     group: 'control-plane',
-    load: async () => (await import('../components/host/member-upkeep.ts')).memberUpkeep,
+    load: async () => (await import('../../../machines/src/components/member-upkeep.ts')).memberUpkeep,
     plan: host.planMemberUpkeep,
   }),
   entry({
     kind: 'snapshots',
     group: 'control-plane',
-    load: async () => (await import('../components/host/snapshot-schedule.ts')).scheduledSnapshots,
+    load: async () => (await import('../../../machines/src/components/snapshot-schedule.ts')).scheduledSnapshots,
     plan: host.planSnapshots,
   }),
   entry({
     kind: 'backup-schedule',
     group: 'control-plane',
-    load: async () => (await import('../components/host/backup-schedule.ts')).backupSchedule,
+    load: async () => (await import('../../../machines/src/components/backup-schedule.ts')).backupSchedule,
     plan: host.planBackupSchedule,
   }),
   entry({
     kind: 'store-report',
     group: 'control-plane',
-    load: async () => (await import('../components/host/store-report.ts')).storeReport,
+    load: async () => (await import('../../../machines/src/components/store-report.ts')).storeReport,
     plan: host.planStoreReport,
   }),
   entry({
     kind: 'node-report',
     group: 'agent',
-    load: async () => (await import('../components/host/node-report.ts')).nodeReporter,
+    load: async () => (await import('../../../machines/src/components/node-report.ts')).nodeReporter,
     plan: host.planNodeReport,
   }),
   entry({
     kind: 'image-sync',
     group: 'control-plane',
-    load: async () => (await import('../components/host/image-sync.ts')).imageSync,
+    load: async () => (await import('../../../machines/src/components/image-sync.ts')).imageSync,
     plan: host.planImageSync,
   }),
   entry({
     kind: 'join-objects',
     group: 'control-plane',
-    load: async () => (await import('../components/join-objects.ts')).joinObjects,
+    load: async () => (await import('../../../machines/src/components/join-objects.ts')).joinObjects,
     plan: server.planJoinObjects,
   }),
   entry({
     kind: 'node-objects',
     group: 'control-plane',
-    load: async () => (await import('../components/host/node-objects.ts')).nodeObjects,
+    load: async () => (await import('../../../machines/src/components/node-objects.ts')).nodeObjects,
     plan: dataPlane.planNodeObjects,
   }),
   entry({
     kind: 'default-objects',
     group: 'control-plane',
-    load: async () => (await import('../components/gateway/default-objects.ts')).defaultObjects,
+    load: async () => (await import('../../../local-cluster/src/components/default-objects.ts')).defaultObjects,
     plan: gateway.planDefaultObjects,
   }),
   entry({
     kind: 'node-settings',
-    load: async () => (await import('../components/gateway/node-settings.ts')).nodeSettings,
+    load: async () => (await import('../../../local-cluster/src/components/node-settings.ts')).nodeSettings,
     plan: gateway.planNodeSettings,
   }),
   entry({
     kind: 'late-networks',
-    load: async () => (await import('../components/gateway/namespaces.ts')).lateNetworks,
+    load: async () => (await import('../../../local-cluster/src/components/namespaces.ts')).lateNetworks,
     plan: gateway.planLateNetworks,
   }),
   entry({
     kind: 'csr-approver',
-    load: async () => (await import('../components/gateway/csr-approver.ts')).csrApprover,
+    load: async () => (await import('../../../local-cluster/src/components/csr-approver.ts')).csrApprover,
     plan: gateway.planCsrApprover,
   }),
   entry({ kind: 'service-routes', load: async () => (await hostAccess()).serviceRoutes, plan: gateway.planForSandbox }),

@@ -1,6 +1,6 @@
 /** The description of one kind of component, in the catalog or in an add-on. */
 import type { AddonSwitch } from '@flotilla/api';
-import type { AnyComponent, OptionsOf } from '../components/component.ts';
+import type { AnyComponent, OptionsOf } from '../manager/component.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import type { ClusterSpec } from '../spec.ts';
 import type { ProcessGroup } from './groups.ts';

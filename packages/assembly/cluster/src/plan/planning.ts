@@ -1,7 +1,7 @@
 /** The vocabulary of plans: what a catalog entry is given and returns, and the addresses and files that several of them need. */
 import { join } from 'node:path';
 import type { AddonSwitch } from '@flotilla/api';
-import type { Outputs } from '../components/component.ts';
+import type { Outputs } from '../manager/component.ts';
 import type { ManagedComponent } from '../manager/component-manager.ts';
 import { type CertificateFiles, type CertificateSpec, certificateFiles } from '../pki/cluster-certificates.ts';
 import { type ClusterSpec, type Machine, type StoreTlsFiles, gatewayApiPort, loopback } from '../spec.ts';

@@ -1,0 +1,69 @@
+/** The add-on `capacity`. The administrator's client installs its objects; the controller runs as a user of its own. */
+import {
+  customResourceDefinitions,
+  mutatingAdmissionPolicies,
+  mutatingAdmissionPolicyBindings,
+  validatingAdmissionPolicies,
+  validatingAdmissionPolicyBindings,
+} from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import { messageOf } from '@flotilla/base';
+import * as addon from '@flotilla/capacity';
+import { addonRights } from '../../objects/addon-rights.ts';
+import type { WantedObject } from '../../../../machines/src/trust/objects.ts';
+import { isAddonOff } from '../addon-watch.ts';
+import { startWithClient } from '../api-client.ts';
+import { type Component, adminApi } from '../../manager/component.ts';
+import { ensure } from '../../objects/ensure-object.ts';
+import { type ReplicaSettings, createReplication } from '../replication.ts';
+
+export interface CapacityOptions extends Pick<addon.CapacityControllerOptions, 'identity' | 'leaseTtlSeconds'> {
+  readonly kubeconfig: string;
+  /** The user of that kubeconfig. */
+  readonly userName: string;
+  readonly replicas: ReplicaSettings;
+}
+
+export const capacity: Component<CapacityOptions> = {
+  async start({ kubeconfig, userName, replicas, ...settings }, context) {
+    const options = { ...settings, replication: createReplication(replicas) };
+    const [admin, logger] = [adminApi(context), context.logger()];
+    for (const wanted of installation(userName)) await ensure(admin, wanted);
+    const clientOptions = {
+      kubeconfig,
+      transport: 'grpc',
+      fieldManager: 'capacity-controller',
+      campaigns: true,
+    } as const;
+    const running = await startWithClient(clientOptions, (client) =>
+      Promise.resolve(addon.startCapacityController({ ...options, client, clock: context.clock, logger })),
+    );
+    return {
+      ...running,
+      async close() {
+        await running.close();
+        await withdrawIfDisabled(admin).catch((error: unknown) => {
+          logger.warn('failed to check whether batch resources must be withdrawn', { reason: messageOf(error) });
+        });
+      },
+    };
+  },
+};
+
+/** Without the controller, nobody would take lent resources back. */
+async function withdrawIfDisabled(admin: ApiClient): Promise<void> {
+  if (await isAddonOff(admin, 'capacity')) await addon.withdrawOffers(admin);
+}
+
+/** The definition comes last, so whoever waits for it has the policies too. */
+function installation(name: string): readonly WantedObject[] {
+  const { electionName, controllerRules, verticalPodAutoscalers: kind } = addon;
+  return [
+    ...addonRights({ name, electionName, controllerRules, kind }),
+    { type: validatingAdmissionPolicies, object: addon.batchPolicy },
+    { type: validatingAdmissionPolicyBindings, object: addon.batchBinding },
+    { type: mutatingAdmissionPolicies, object: addon.sizingPolicy },
+    { type: mutatingAdmissionPolicyBindings, object: addon.sizingBinding },
+    { type: customResourceDefinitions, object: addon.autoscalerDefinition },
+  ];
+}

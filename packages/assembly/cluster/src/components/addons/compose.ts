@@ -1,0 +1,55 @@
+/** The add-on `compose`. The administrator's client installs its objects; the controller runs as a user of its own. */
+import {
+  customResourceDefinitions,
+  validatingAdmissionPolicies,
+  validatingAdmissionPolicyBindings,
+} from '@flotilla/api';
+import {
+  type ComposeControllerOptions,
+  controllerRules,
+  electionName,
+  stackServiceDefinition,
+  stackServices,
+  startComposeController,
+  writersPolicy,
+} from '@flotilla/compose/controller';
+import { addonRights } from '../../objects/addon-rights.ts';
+import type { WantedObject } from '../../../../machines/src/trust/objects.ts';
+import { startWithClient } from '../api-client.ts';
+import { type Component, adminApi } from '../../manager/component.ts';
+import { ensure } from '../../objects/ensure-object.ts';
+import { type ReplicaSettings, createReplication } from '../replication.ts';
+
+export interface ComposeOptions extends Pick<ComposeControllerOptions, 'identity' | 'leaseTtlSeconds' | 'host'> {
+  readonly kubeconfig: string;
+  /** The user of that kubeconfig. */
+  readonly userName: string;
+  readonly replicas: ReplicaSettings;
+}
+
+export const compose: Component<ComposeOptions> = {
+  async start({ kubeconfig, userName, replicas, ...settings }, context) {
+    const options = { ...settings, replication: createReplication(replicas) };
+    for (const wanted of installation(userName)) await ensure(adminApi(context), wanted);
+    const clientOptions = {
+      kubeconfig,
+      transport: 'grpc',
+      fieldManager: 'compose-controller',
+      campaigns: true,
+    } as const;
+    return await startWithClient(clientOptions, (client) =>
+      Promise.resolve(startComposeController({ ...options, client, clock: context.clock, logger: context.logger() })),
+    );
+  },
+};
+
+/** The definition comes last: nobody can write a StackService before the policy is there. */
+function installation(name: string): readonly WantedObject[] {
+  const binding = { policyName: writersPolicy.metadata.name, validationActions: ['Deny'] };
+  return [
+    ...addonRights({ name, electionName, controllerRules, kind: stackServices }),
+    { type: validatingAdmissionPolicies, object: { ...writersPolicy } },
+    { type: validatingAdmissionPolicyBindings, object: { metadata: writersPolicy.metadata, spec: binding } },
+    { type: customResourceDefinitions, object: { ...stackServiceDefinition } },
+  ];
+}

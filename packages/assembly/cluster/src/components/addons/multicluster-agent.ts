@@ -1,0 +1,17 @@
+/** The add-on `multicluster-agent`, in a child. It deploys objects of any kind, so it has the administrator's credential. */
+import { loadKubeconfig } from '@flotilla/api-client';
+import { startAgent } from '@flotilla/multicluster';
+import { startWithClient } from '../api-client.ts';
+import type { CapacityOptions } from './capacity.ts';
+import type { Component } from '../../manager/component.ts';
+import { createReplication } from '../replication.ts';
+
+export const multiclusterAgent: Component<Pick<CapacityOptions, 'kubeconfig' | 'identity' | 'replicas'>> = {
+  async start({ kubeconfig, identity, replicas }, { clock, logger, onProblem }) {
+    const replication = createReplication(replicas);
+    const access = await loadKubeconfig(kubeconfig);
+    return await startWithClient({ kubeconfig, transport: 'rest', fieldManager: 'clusternet-agent' }, (client) =>
+      Promise.resolve(startAgent({ client, access, identity, replication, clock, logger: logger(), onProblem })),
+    );
+  },
+};

@@ -1,0 +1,118 @@
+import { resolve } from 'node:path';
+import { createServiceAccountClient } from '@flotilla/api-client';
+import { OperatingError, type OptionValues, durationMs } from '@flotilla/base';
+import { removeTree } from '@flotilla/linux';
+import {
+  type ControllersOptions,
+  clusterCidrsOf,
+  controllersOptions,
+  localCloud,
+  nodePortsCloud,
+  startControllers,
+} from '@flotilla/controllers';
+import { metricsPorts } from '../../spec.ts';
+import {
+  clientFlags,
+  defaultIdentity,
+  grpcEngineFlag,
+  leaseDurationFlag,
+  leaseSecondsOf,
+  startWithClient,
+} from '../api-client.ts';
+import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { monitoringFlags, monitoringOf, readFlag } from '../monitoring.ts';
+import { createReplication, replicaFlags } from '../replication.ts';
+import { tuneForServer } from '../v8-flags.ts';
+
+const table = {
+  ...controllersOptions,
+  ...leaseDurationFlag,
+  ...replicaFlags,
+  ...clientFlags,
+  ...grpcEngineFlag,
+  ...monitoringFlags,
+} as const;
+
+export const controllers: Daemon<typeof table> = {
+  flags: table,
+  async start(flags, { logger }) {
+    const { metrics, serve } = monitoringOf(flags, metricsPorts.controllers);
+    const clientOptions = {
+      kubeconfig: flags.kubeconfig,
+      transport: flags['api-transport'],
+      grpcEngine: flags['grpc-engine'],
+      fieldManager: 'kube-controller-manager',
+      campaigns: true,
+      metrics,
+    } as const;
+    const rootCa = await readFlag(flags, 'root-ca-file');
+    const serviceAccountKey = await readFlag(flags, 'service-account-private-key-file');
+    const certificateAuthority = await readAuthority(flags, 'cluster-signing');
+    const kubeletServingAuthority = await readAuthority(flags, 'cluster-signing-kubelet-serving');
+    const certificateLifeMs = durationMs(flags['cluster-signing-duration']);
+    const log = logger(logLevelOf(flags['log-level']));
+    return startWithClient(clientOptions, async (client, connection) => {
+      const manager = await startControllers({
+        client,
+        ...(flags['use-service-account-credentials'] && {
+          clientAs: (account, issuer) => createServiceAccountClient({ ...connection, account, issuer }),
+        }),
+        identity: flags.identity ?? defaultIdentity(),
+        controllers: flags.controllers,
+        leaderElection: {
+          isEnabled: flags['leader-elect'],
+          ttlSeconds: leaseSecondsOf(flags),
+          replication: createReplication(flags),
+        },
+        nodeMonitorGraceSeconds: flags['node-monitor-grace-seconds'],
+        podEvictionSeconds: flags['pod-eviction-seconds'],
+        terminatedPodThreshold: flags['terminated-pod-gc-threshold'],
+        cloud: cloudOf(flags),
+        clusterCidrs: clusterCidrsOf(
+          flags['allocate-node-cidrs'] ? flags['cluster-cidr'] : [],
+          {
+            ipv4: flags['node-cidr-mask-size-ipv4'],
+            ipv6: flags['node-cidr-mask-size-ipv6'],
+          },
+          flags['service-cluster-ip-range'],
+        ),
+        localVolumes: flags['node-volumes'] ? 'nodes' : localVolumesIn(flags['local-volume-directory']),
+        rootCa,
+        serviceAccountKey,
+        certificateAuthority,
+        kubeletServingAuthority,
+        ...(certificateLifeMs !== undefined && { certificateLifeMs }),
+        metrics,
+        logger: log,
+      });
+      const election = { name: 'kube-controller-manager', isLeader: () => manager.isLeader };
+      return serve(manager, { client, logger: log, election, readiness: () => manager.readiness() });
+    });
+  },
+  tuneProcess: tuneForServer,
+};
+
+function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud'] {
+  if (flags['node-load-balancers']) return nodePortsCloud(flags['reserved-node-ports']);
+  const range = flags['load-balancer-range'];
+  return range === undefined ? undefined : localCloud(range, flags['reserved-node-ports']);
+}
+
+function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {
+  if (directory === undefined) return undefined;
+  return { directory: resolve(directory), remove: removeTree };
+}
+
+type Signer = 'cluster-signing' | 'cluster-signing-kubelet-serving';
+
+/** @throws OperatingError `INVALID_OPTIONS` unless certificate and key are set together */
+async function readAuthority(
+  flags: Readonly<Partial<Record<`${Signer}-${'cert' | 'key'}-file`, string | undefined>>>,
+  signer: Signer,
+): Promise<ControllersOptions['certificateAuthority']> {
+  const certificate = await readFlag(flags, `${signer}-cert-file`);
+  const key = await readFlag(flags, `${signer}-key-file`);
+  if (certificate !== undefined && key !== undefined) return { certificate, key };
+  if (certificate === undefined && key === undefined) return undefined;
+  throw new OperatingError('INVALID_OPTIONS', `--${signer}-cert-file and --${signer}-key-file must be set together`);
+}

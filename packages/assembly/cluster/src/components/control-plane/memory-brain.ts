@@ -1,0 +1,22 @@
+/** A store of one member that keeps its data in memory and requires a client certificate. */
+import { startBrain } from '@flotilla/brain/embedded';
+import type { StoreTlsFiles } from '../../spec.ts';
+import type { Component } from '../../manager/component.ts';
+
+export const memoryBrain: Component<StoreTlsFiles> = {
+  async start({ authority, certificate = '', key = '' }) {
+    const brain = await startBrain({
+      flags: {
+        'cert-file': certificate,
+        'key-file': key,
+        'trusted-ca-file': authority,
+        'client-cert-auth': true,
+        // A test restores a snapshot in one transaction.
+        'max-txn-ops': 1_000_000,
+        'max-request-bytes': 1024 ** 3,
+      },
+    });
+    const storeEndpoints = brain.endpoints.map((endpoint) => `https://${endpoint}`);
+    return { close: () => brain.close(), outputs: { storeEndpoints } };
+  },
+};

@@ -1,0 +1,58 @@
+import type { OptionTable } from '@flotilla/base';
+import { defaultConfiguration, readConfiguration, schedulerOptionTable, startScheduler } from '@flotilla/scheduler';
+import { podResourceMetrics, schedulerMetrics } from '@flotilla/scheduler/metrics';
+import { metricsPorts } from '../../spec.ts';
+import {
+  clientFlags,
+  defaultIdentity,
+  grpcEngineFlag,
+  leaseDurationFlag,
+  leaseSecondsOf,
+  startWithClient,
+} from '../api-client.ts';
+import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { monitoringFlags, monitoringOf } from '../monitoring.ts';
+import { createReplication, replicaFlags } from '../replication.ts';
+import { tuneForScheduler } from '../v8-flags.ts';
+
+const table = {
+  ...schedulerOptionTable,
+  ...leaseDurationFlag,
+  ...replicaFlags,
+  ...clientFlags,
+  ...grpcEngineFlag,
+  ...monitoringFlags,
+} as const satisfies OptionTable;
+
+export const scheduler: Daemon<typeof table> = {
+  flags: table,
+  async start(flags, { logger }) {
+    const configuration = flags.config === undefined ? undefined : await readConfiguration(flags.config);
+    const { metrics, serve } = monitoringOf(flags, metricsPorts.scheduler);
+    const clientOptions = {
+      kubeconfig: flags.kubeconfig ?? configuration?.kubeconfig,
+      transport: flags['api-transport'],
+      grpcEngine: flags['grpc-engine'],
+      fieldManager: 'kube-scheduler',
+      campaigns: true,
+      metrics,
+    } as const;
+    const log = logger(logLevelOf(flags['log-level']));
+    return startWithClient(clientOptions, async (client) => {
+      const running = await startScheduler({
+        client,
+        metrics: metrics && schedulerMetrics(metrics),
+        identity: flags.identity ?? defaultIdentity(),
+        configuration: flags['leader-elect']
+          ? configuration
+          : { ...(configuration ?? defaultConfiguration), election: undefined },
+        leaseTtlSeconds: leaseSecondsOf(flags),
+        replication: createReplication(flags),
+        logger: log,
+      });
+      const election = { name: configuration?.election ?? 'kube-scheduler', isLeader: () => running.isLeader };
+      return serve(running, { client, logger: log, election, resources: () => podResourceMetrics(running.pods()) });
+    });
+  },
+  tuneProcess: tuneForScheduler,
+};

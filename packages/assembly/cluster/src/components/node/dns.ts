@@ -1,0 +1,36 @@
+import type { OptionTable } from '@flotilla/base';
+import { dnsOptions, hostResolver, startDns } from '@flotilla/dns';
+import { metricsPorts } from '../../spec.ts';
+import { clientFlags, startWithClient } from '../api-client.ts';
+import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { monitoringFlags, monitoringOf, syncedCheck } from '../monitoring.ts';
+
+const table = { ...dnsOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;
+
+export const dns: Daemon<typeof table> = {
+  flags: table,
+  start(flags, { logger }) {
+    const { metrics, serve } = monitoringOf(flags, metricsPorts.dns);
+    const log = logger(logLevelOf(flags['log-level']));
+    const clientOptions = {
+      kubeconfig: flags.kubeconfig,
+      transport: flags['api-transport'],
+      fieldManager: 'kube-dns',
+      metrics,
+    };
+    const { address } = flags;
+    return startWithClient(clientOptions, async (client) => {
+      const server = await startDns({
+        client,
+        address,
+        port: flags.port,
+        clusterDomain: flags['cluster-domain'],
+        ...hostResolver({ resolvConf: flags['resolv-conf'], ownAddress: flags.port === 53 ? address : undefined }),
+        metrics,
+        logger: log,
+      });
+      const daemon = { stopped: server.stopped, ready: server.synced, close: () => server.close() };
+      return serve(daemon, { client, logger: log, readiness: syncedCheck(server.synced) });
+    });
+  },
+};

@@ -1,0 +1,91 @@
+/** The server of a kubelet's shutdown socket. `node/pod-shutdown.ts` has the protocol and the client. */
+import type { Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import type { PodStopper } from '@flotilla/kubelet';
+import { listenPrivately } from '@flotilla/linux';
+import { type ShutdownRequest, type ShutdownStatus, shutdownSocketIn } from '../../node-lifecycle/pod-shutdown.ts';
+
+export interface ShutdownServer {
+  /** Stops the pods as a client's request does, and resolves when they have stopped. Idempotent. */
+  stopPods(): Promise<void>;
+  close(): void;
+}
+
+export interface ShutdownServerOptions {
+  /** The kubelet's root directory. */
+  readonly directory: string;
+  readonly stopper: PodStopper;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const statusPeriodMs = 500;
+
+export async function serveShutdown(options: ShutdownServerOptions): Promise<ShutdownServer> {
+  const { directory, stopper, clock, logger } = options;
+  const clients = new Set<Socket>();
+  const kill = new AbortController();
+  let isClosed = false;
+  let stopping: Promise<void> | undefined;
+  /** The last status, for the clients that connect later. */
+  let lastLine = '';
+
+  const publish = (status: ShutdownStatus): void => {
+    lastLine = `${JSON.stringify(status)}\n`;
+    // A client that does not read misses progress, but not the outcome.
+    for (const client of clients) if (status.type !== 'waiting' || !client.writableNeedDrain) client.write(lastLine);
+  };
+
+  async function publishProgress(signal: AbortSignal): Promise<void> {
+    for (await sleep(clock, statusPeriodMs, signal); !signal.aborted; await sleep(clock, statusPeriodMs, signal)) {
+      try {
+        const pods = (await stopper.runningPods()).map(({ name, graceSeconds }) => ({ name, graceSeconds }));
+        if (!signal.aborted) publish({ type: 'waiting', pods });
+      } catch (error) {
+        logger.warn('failed to list the running pods', { reason: messageOf(error) });
+      }
+    }
+  }
+
+  async function stop(marksNotReady: boolean): Promise<void> {
+    logger.info('stopping all pods');
+    const done = new AbortController();
+    void publishProgress(done.signal);
+    try {
+      const killed = await stopper.stopPods({ kill: kill.signal, marksNotReady });
+      logger.info('all pods have stopped', { killed: killed.join() });
+      publish({ type: 'done', killed });
+    } catch (error) {
+      logger.warn('failed to stop the pods', { reason: messageOf(error) });
+      publish({ type: 'failed', message: messageOf(error) });
+    }
+    done.abort();
+  }
+
+  const receive = (line: string): void => {
+    const request = JSON.parse(line) as ShutdownRequest;
+    if (request.type === 'kill') kill.abort();
+    else stopping ??= stop(request.marksNotReady);
+  };
+
+  const stopListening = await listenPrivately(shutdownSocketIn(directory), (client) => {
+    clients.add(client);
+    client.on('close', () => clients.delete(client));
+    // A shutdown goes on when its client disappears.
+    client.on('error', () => client.destroy());
+    createInterface({ input: client })
+      .on('line', receive)
+      .on('error', () => client.destroy());
+    client.write(lastLine);
+  });
+
+  return {
+    stopPods: () => (stopping ??= stop(false)),
+    close() {
+      if (!isClosed) stopListening();
+      isClosed = true;
+      for (const client of clients) client.destroySoon();
+    },
+  };
+}

@@ -1,0 +1,271 @@
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { isIPv6 } from 'node:net';
+import { hostname } from 'node:os';
+import { dirname, resolve } from 'node:path';
+import {
+  type EndStep,
+  OperatingError,
+  type OptionTable,
+  type OptionValues,
+  type ResolverSettings,
+  endAfter,
+  endAll,
+  followFile,
+  messageOf,
+  parseIpRange,
+  parseResolverFile,
+} from '@flotilla/base';
+import { Metrics } from '@flotilla/base/metrics';
+import {
+  awaitPodCidr,
+  evictionSettings,
+  imageGcLimits,
+  type KubeletOptions,
+  kubeletOptions,
+  type KubeletTls,
+  parseReserved,
+  shutdownPeriods,
+  startKubelet,
+} from '@flotilla/kubelet';
+import { chooseNetwork, writeCniConfig } from '@flotilla/network';
+import { readRegistrySettings } from '@flotilla/oci';
+import { projectsDirectory } from '../../../../local-cluster/src/state/project-records.ts';
+import { stateDirectoryAt } from '../../state/state-directory.ts';
+import { clientFlags, startOwning } from '../api-client.ts';
+import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { readImageServers } from './image-servers.ts';
+import { networkReport } from '../../../../machines/src/components/reports.ts';
+import { selfSignedCertificate } from '../../pki/self-signed.ts';
+import { tuneForKubelet } from '../v8-flags.ts';
+import { type RuntimeChoice, defaultSandboxCidr, openRuntime, recordRuntimeChoice } from './kubelet-runtime.ts';
+import { openNodeClient } from './kubelet-client.ts';
+import { serveShutdown } from './kubelet-shutdown.ts';
+import { startNetworkReport } from './network-report.ts';
+
+const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
+
+export const kubelet: Daemon<typeof table> = {
+  flags: table,
+  async configFlags({ config }, { logger }) {
+    if (config === undefined) return [];
+    const { defaultNodeIpFlags, readKubeletConfig } = await import('./kubelet-config-file.ts');
+    const { flags, unsupported } = readKubeletConfig(config);
+    if (unsupported.length > 0)
+      logger().warn('ignoring unsupported fields of --config', { fields: unsupported.join() });
+    return [...(await defaultNodeIpFlags()), ...flags];
+  },
+  async start(flags, { logger, clock }) {
+    const labels = parseLabels(flags['node-labels']);
+    const imageGc = imageGcLimits(flags);
+    const eviction = evictionSettings(flags);
+    const periods = shutdownPeriods(flags);
+    const shutdownMs = periods.reduce((sum, { graceSeconds }) => sum + graceSeconds * 1_000, 0);
+    const reserved = (['kube-reserved', 'system-reserved'] as const).map((flag) => parseReserved(flag, flags[flag]));
+    const isAllocated = flags['pod-cidr'] === 'auto';
+    const givenNetwork = isAllocated ? undefined : chooseNetwork(flags);
+    const tls = await readTls(flags);
+    const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
+    const log = logger(logLevelOf(flags['log-level']));
+    const metrics = new Metrics();
+    const node = await openNodeClient(flags, { nodeName, authorities: tls.clientCa, metrics, logger: log });
+    const clusterId = flags['cluster-id'] ?? 'default';
+    const sandbox = flags.runtime === 'sandbox';
+    // Pods that die with this process anyway are stopped gracefully first.
+    const stopPodsOnClose = flags['stop-pods-on-exit'] || (sandbox && flags['end-pods-when-killed']);
+    return startOwning(node.client, async (client) => {
+      const allocated = isAllocated ? await awaitPodCidr({ client, nodeName, clock, logger: log }) : undefined;
+      const network = givenNetwork ?? chooseNetwork(flags, allocated);
+      if (network.routes?.isManaged === true && !sandbox) await writeCniConfig(flags['cni-conf-dir'], network.routes);
+      // On systems other than Linux, pods share the node's address.
+      const givenCidr = process.platform === 'linux' ? (allocated ?? flags['pod-cidr']) : undefined;
+      const {
+        nodeAddress,
+        podCidr = sandbox && !network.cni ? defaultSandboxCidr : undefined,
+        ipv6,
+      } = familiesOf(flags['node-ip'], givenCidr);
+      const choice: RuntimeChoice = {
+        name: flags.runtime,
+        metrics,
+        endpoint: flags['container-runtime-endpoint'],
+        rootDirectory: flags['root-dir'],
+        clusterId,
+        nodeName,
+        nodeAddress,
+        podCidr,
+        ipv6,
+        network,
+        podMaxPids: flags['pod-max-pids'] > 0 ? flags['pod-max-pids'] : Infinity,
+        endsWhenKilled: flags['end-pods-when-killed'],
+        leavesService: !flags['stop-pods-on-exit'] && !flags['end-pods-when-killed'],
+        namespacesPid: flags['sandbox-namespaces'],
+        privatePaths: privatePathsOf(flags),
+        statePaths: localStatePaths(flags),
+        imageDirectory: flags['image-dir'],
+        registries: readRegistrySettings(flags.registries, { allowsLocalhost: flags['allow-localhost-registries'] }),
+        registryProxy: flags['registry-proxy'],
+        logger: log,
+      };
+      const runtime = await openRuntime(choice);
+      const report =
+        network.routes &&
+        startNetworkReport({ client, nodeName, annotation: networkReport.kubelet, clock, logger: log });
+      const running = await startKubelet({
+        nodeName,
+        clusterId,
+        dataDirectory: flags['root-dir'],
+        runtime,
+        runtimeAdvice: flags['runtime-advice'],
+        client,
+        nodeAddress,
+        podCidr,
+        ipv6,
+        podRoutes: network.routes && { ...network.routes, onRepairProblem: report?.set },
+        sharedVolumeDirectory: flags['local-volume-directory'] && resolve(flags['local-volume-directory']),
+        volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
+        csiDirectory: flags['csi-dir'],
+        dns: {
+          clusterDns: flags['cluster-dns'],
+          clusterDomain: flags['cluster-domain'],
+          node: await followResolver(flags['resolv-conf']),
+        },
+        server: {
+          host: flags.address,
+          port: flags.port,
+          tls: { ...tls, ...node.keptServing },
+          authorizationMode: flags['authorization-mode'] === 'AlwaysAllow' ? 'AlwaysAllow' : 'Webhook',
+          anonymousAuth: flags['anonymous-auth'],
+        },
+        ownCertificates: node.ownCertificates,
+        metrics,
+        labels,
+        maxPods: flags['max-pods'],
+        staticPodPath: flags['pod-manifest-path'],
+        imageFallback: flags['image-fallback'],
+        seccompDefault: flags['seccomp-default'],
+        policiesLoadedFile: flags['policies-loaded-file'],
+        imageServers: imageServersOf(flags),
+        imageGc,
+        eviction,
+        reserved,
+        shutdownPeriods: periods,
+        nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
+        stopPodsOnClose,
+        logger: log,
+      }).catch((error: unknown) => endAfter(error, [() => report?.close(), () => runtime.close()]));
+      const endings: EndStep[] = [() => running.close(), () => report?.close(), () => runtime.close()];
+      try {
+        if (!stopPodsOnClose) recordRuntimeChoice(choice);
+        const shutdown = await serveShutdown({ directory: flags['root-dir'], stopper: running, clock, logger: log });
+        endings.unshift(shutdown.close);
+        const closeHealthz = await openHealthz(flags);
+        return {
+          stopped: running.stopped,
+          ready: running.registered,
+          prepareToClose: stopPodsOnClose ? shutdown.stopPods : undefined,
+          close: () => endAll(endings).finally(closeHealthz),
+          shutdownMs,
+        };
+      } catch (error) {
+        return await endAfter(error, endings);
+      }
+    });
+  },
+  tuneProcess: tuneForKubelet,
+};
+
+/** Reads `10.0.0.5,fd00::5` and `10.244.1.0/24,fd00:10:244:1::/64`. @throws OperatingError `INVALID_OPTIONS` */
+function familiesOf(
+  nodeAddresses: string,
+  podCidrs: string | undefined,
+): Pick<KubeletOptions, 'nodeAddress' | 'podCidr' | 'ipv6'> {
+  const [nodeAddress = '', secondAddress] = nodeAddresses.split(',');
+  const [podCidr, secondCidr] = podCidrs?.split(',') ?? [];
+  if (secondAddress === undefined && secondCidr === undefined) return { nodeAddress, podCidr };
+  const isRange = parseIpRange(secondCidr ?? '')?.family === 'IPv6';
+  if (isRange && secondCidr !== undefined && secondAddress !== undefined && isIPv6(secondAddress)) {
+    return { nodeAddress, podCidr, ipv6: { nodeAddress: secondAddress, podCidr: secondCidr } };
+  }
+  const message =
+    'a dual-stack node needs --node-ip and --pod-cidr each of IPv4 and then of IPv6, with a comma between them';
+  throw new OperatingError('INVALID_OPTIONS', message);
+}
+
+export type KubeletFlags = OptionValues<typeof table>;
+
+async function openHealthz(flags: KubeletFlags): Promise<(() => void) | undefined> {
+  if (flags['healthz-port'] === 0) return undefined;
+  const { serveHealthz } = await import('./kubelet-healthz.ts');
+  return serveHealthz(flags['healthz-bind-address'], flags['healthz-port']);
+}
+
+function imageServersOf({ kubeconfig, 'image-servers': serversFile }: KubeletFlags): KubeletOptions['imageServers'] {
+  if (kubeconfig === undefined || serversFile === undefined) return undefined;
+  return () => readImageServers({ kubeconfig, serversFile });
+}
+
+/** Returns the files and directories that hold keys or state. */
+function privatePathsOf(flags: KubeletFlags): readonly string[] {
+  const state = flags['cluster-state-dir'];
+  const own = (
+    ['root-dir', 'kubeconfig', 'bootstrap-kubeconfig', 'cert-dir', 'tls-private-key-file', 'registries'] as const
+  ).flatMap((flag) => flags[flag] ?? []);
+  return state === undefined ? own : [...own, state, dirname(state), ...localStatePaths(flags)];
+}
+
+/**
+ * The state of the user's local clusters, which a volume such as `~:/home` must not give away. On a machine of `init` or
+ * `join`, a hostPath volume shows all that it shows under containerd.
+ */
+function localStatePaths({ 'cluster-state-dir': state }: KubeletFlags): readonly string[] {
+  return state === undefined || existsSync(stateDirectoryAt(state).machine) ? [] : [state, projectsDirectory()];
+}
+
+/** @throws OperatingError `INVALID_OPTIONS`, naming every file that is missing or cannot be read */
+async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly clientCa: string }> {
+  const problems: string[] = [];
+  const read = async (flag: 'tls-cert-file' | 'tls-private-key-file' | 'client-ca-file'): Promise<string> => {
+    const file = flags[flag];
+    try {
+      if (file !== undefined) return await readFile(file, 'utf8');
+      problems.push(`--${flag} is required: the kubelet serves HTTPS, to known clients only`);
+    } catch (error) {
+      problems.push(`--${flag}: ${messageOf(error)}`);
+    }
+    return '';
+  };
+  const servingPair = async (): Promise<Pick<KubeletTls, 'cert' | 'key'>> => {
+    const isGiven = flags['tls-cert-file'] !== undefined || flags['tls-private-key-file'] !== undefined;
+    if (!isGiven && flags['rotate-server-certificates']) return { cert: undefined, key: undefined };
+    if (isGiven || flags.config === undefined)
+      return { cert: await read('tls-cert-file'), key: await read('tls-private-key-file') };
+    // kubeadm gives its kubelets no serving certificate.
+    const { certificate, key } = await selfSignedCertificate();
+    return { cert: certificate, key };
+  };
+  const tls = { ...(await servingPair()), clientCa: await read('client-ca-file') };
+  if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
+  return tls;
+}
+
+/** The default file may be missing. A file that the user named must exist. */
+async function followResolver(file: string): Promise<() => ResolverSettings> {
+  if (file !== '' && file !== kubeletOptions['resolv-conf'].default) {
+    await readFile(file).catch((error: unknown) => {
+      throw new OperatingError('INVALID_OPTIONS', `--resolv-conf: ${messageOf(error)}`);
+    });
+  }
+  const settings = followFile(file, parseResolverFile);
+  const upstream = followFile('/run/systemd/resolve/resolv.conf', parseResolverFile);
+  // Pods can't reach the stub of systemd-resolved on the machine's loopback.
+  return () => (settings().servers.join() === '127.0.0.53' && upstream().servers.length > 0 ? upstream() : settings());
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` */
+function parseLabels(pairs: readonly string[]): Readonly<Record<string, string>> {
+  const broken = pairs.filter((pair) => !pair.includes('='));
+  if (broken.length > 0) {
+    throw new OperatingError('INVALID_OPTIONS', `--node-labels: ${broken.join(', ')} is not of the form key=value`);
+  }
+  return Object.fromEntries(pairs.map((pair) => [pair.slice(0, pair.indexOf('=')), pair.slice(pair.indexOf('=') + 1)]));
+}

@@ -1,0 +1,34 @@
+import { OperatingError, type OptionTable } from '@flotilla/base';
+import { simulatedNodesOptions, startSimulatedNodes } from '@flotilla/simulated-nodes';
+import { clientFlags, startWithClient } from '../api-client.ts';
+import { type Daemon, logLevelOf } from '../../manager/component.ts';
+
+const table = { ...simulatedNodesOptions, ...clientFlags } as const satisfies OptionTable;
+
+export const simulatedNodes: Daemon<typeof table> = {
+  flags: table,
+  async start(flags, { logger }) {
+    const { simulate: count, zones } = flags;
+    if (count === undefined) throw new OperatingError('INVALID_OPTIONS', '--simulate N is required: how many nodes');
+    const clientOptions = {
+      kubeconfig: flags.kubeconfig,
+      transport: flags['api-transport'],
+      fieldManager: 'flotilla-nodes',
+    };
+    return await startWithClient(clientOptions, (client) =>
+      Promise.resolve(
+        startSimulatedNodes({
+          client,
+          count,
+          namePrefix: flags['name-prefix'],
+          ...(zones && { zones }),
+          leaseDurationSeconds: flags['node-lease-duration-seconds'],
+          cpu: flags.cpu,
+          memory: flags.memory,
+          maxPods: flags['max-pods'],
+          logger: logger(logLevelOf(flags['log-level'])),
+        }),
+      ),
+    );
+  },
+};

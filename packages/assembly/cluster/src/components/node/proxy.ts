@@ -1,0 +1,65 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { dirname } from 'node:path';
+import { type OptionTable, endAfter, endAll } from '@flotilla/base';
+import { proxyModeOf, proxyOptions, startProxy } from '@flotilla/proxy';
+import { metricsPorts } from '../../spec.ts';
+import { clientFlags, startWithClient } from '../api-client.ts';
+import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { networkReport } from '../../../../machines/src/components/reports.ts';
+import { monitoringFlags, monitoringOf, syncedCheck } from '../monitoring.ts';
+import { startNetworkReport } from './network-report.ts';
+import { withSuspects } from './suspects.ts';
+
+const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;
+
+export const proxy: Daemon<typeof table> = {
+  flags: table,
+  start(flags, { logger, clock, shared }) {
+    const log = logger(logLevelOf(flags['log-level']));
+    const { metrics, serve } = monitoringOf(flags, metricsPorts.proxy);
+    const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
+    const probing = { isEnabled: flags['probe-nodes'], nodeName, shared, clock, logger: log };
+    const clientOptions = {
+      kubeconfig: flags.kubeconfig,
+      transport: flags['api-transport'],
+      fieldManager: 'kube-proxy',
+      metrics,
+    };
+    return startWithClient(clientOptions, (client) =>
+      withSuspects({ ...probing, client }, async (suspects) => {
+        // In the other modes the proxy may lack the right to patch its Node, and only logs its problems.
+        const report =
+          flags['proxy-mode'] === 'nftables'
+            ? startNetworkReport({ client, nodeName, annotation: networkReport.proxy, clock, logger: log })
+            : undefined;
+        const running = await startProxy({
+          nodeName,
+          client,
+          mode: proxyModeOf(flags['proxy-mode']) ?? 'auto',
+          nodePortAddresses: flags['nodeport-addresses'],
+          clusterRanges: flags['cluster-cidr'],
+          nodeLoadBalancers: flags['node-load-balancers'],
+          reservedPorts: flags['reserved-node-ports'],
+          needsExternalIpAllowList: flags['external-ip-allow-list'],
+          clusterOnly: flags['cluster-only'],
+          localDns: flags['local-dns'],
+          suspects,
+          onRulesProblem: report?.set,
+          onPoliciesLoaded: () => createMarker(flags['policies-loaded-file']),
+          metrics,
+          logger: log,
+        }).catch((error: unknown) => endAfter(error, [() => report?.close()]));
+        const close = (): Promise<void> => endAll([() => running.close(), () => report?.close()]);
+        const daemon = { stopped: running.stopped, ready: running.synced, close };
+        return serve(daemon, { client, logger: log, readiness: syncedCheck(running.synced) });
+      }),
+    );
+  },
+};
+
+function createMarker(file: string | undefined): void {
+  if (file === undefined) return;
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, '');
+}

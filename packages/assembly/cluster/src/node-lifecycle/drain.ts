@@ -1,0 +1,71 @@
+/** Empties a node as `kubectl drain --ignore-daemonsets --delete-emptydir-data --force` does. */
+import { type Node, type Pod, findCondition, isReady, nodes, pods } from '@flotilla/api';
+import { type ApiClient, evictPod, isTooManyRequests, keyOf, unlessNotFound } from '@flotilla/api-client';
+import { endAfter } from '@flotilla/base';
+import { type MachineContext, waitUntil } from '../../../machines/src/context.ts';
+
+type DrainContext = Pick<MachineContext, 'clock' | 'signal' | 'report'>;
+
+/** Undefined if there is no such node. */
+export function findNode(api: ApiClient, name: string, signal: AbortSignal): Promise<Node | undefined> {
+  return unlessNotFound(api.resource(nodes).get({ name }, { signal }));
+}
+
+/** Says why a node is not Ready; undefined if it is. */
+export function whyNotReady(node: Node | undefined): string | undefined {
+  if (isReady(node)) return undefined;
+  const ready = findCondition(node, 'Ready');
+  return ready
+    ? `the node is not Ready: ${ready.message ?? ready.reason ?? ''}`
+    : 'the kubelet has not registered the node';
+}
+
+async function podsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Promise<readonly Pod[]> {
+  return (await api.resource(pods).list({ fieldSelector: `spec.nodeName=${nodeName}`, signal })).items;
+}
+
+/**
+ * Cordons the node and evicts its pods, respecting PodDisruptionBudgets. It returns early when the node is not Ready,
+ * because its pods would never terminate. A drain that fails is undone as far as it can be: the node is uncordoned.
+ * @throws OperatingError `NOT_READY`, naming the pods that are left
+ */
+export async function drainNode(api: ApiClient, name: string, context: DrainContext): Promise<void> {
+  const { signal, report } = context;
+  const node = await findNode(api, name, signal);
+  if (whyNotReady(node) !== undefined) return;
+  const cordon = async (unschedulable: boolean): Promise<void> => {
+    await api
+      .resource(nodes)
+      .patch({ name }, { type: 'application/merge-patch+json', body: { spec: { unschedulable } } });
+  };
+  report(`draining node ${name}`);
+  await cordon(true);
+  const whatIsLeft = async (): Promise<string | undefined> => {
+    if (whyNotReady(await findNode(api, name, signal)) !== undefined) return undefined;
+    const left = (await podsOn(api, name, signal)).filter(isDrained);
+    const states = await Promise.all(left.map((pod) => evict(api, pod, signal)));
+    return left.length === 0
+      ? undefined
+      : `node ${name} is not drained (${states.join('; ')}); --force skips the drain`;
+  };
+  await waitUntil(context, whatIsLeft).catch((error: unknown) =>
+    endAfter(error, [() => cordon(node?.spec?.unschedulable ?? false)]),
+  );
+}
+
+/** A DaemonSet's pod would come back, and a mirror pod can't be evicted. */
+function isDrained({ metadata: { ownerReferences = [] } }: Pod): boolean {
+  return !ownerReferences.some(({ kind, controller }) => controller === true && ['DaemonSet', 'Node'].includes(kind));
+}
+
+/** @returns the pod's state, for a message */
+async function evict(api: ApiClient, pod: Pod, signal: AbortSignal): Promise<string> {
+  const { namespace, name, deletionTimestamp } = pod.metadata;
+  try {
+    if (deletionTimestamp === undefined) await unlessNotFound(evictPod(api, { namespace, name }, { signal }));
+    return `${keyOf(pod)} is terminating`;
+  } catch (error) {
+    if (isTooManyRequests(error)) return `${keyOf(pod)} is protected by a PodDisruptionBudget`;
+    throw error;
+  }
+}

@@ -1,0 +1,76 @@
+/** Keeps the objects that a cluster writes for itself. */
+import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
+import { type Running, allEnded, createTaskGroup, isRecord, messageOf, sleep } from '@flotilla/base';
+import type { WantedObject } from '../../../machines/src/trust/objects.ts';
+import { type ComponentContext, adminApi } from '../manager/component.ts';
+
+/** Objects that somebody has deleted or edited are back after this long. */
+const resyncMs = 60_000;
+const [firstRetryMs, lastRetryMs] = [250, 8_000];
+/** A webhook that does not answer takes up to 30 s to refuse a write. */
+const firstAttemptMs = 5_000;
+
+/**
+ * Reconciles objects until it is closed. Resolves after the first attempt, and never rejects: a webhook or a policy that
+ * refuses them must not keep the cluster from starting, or nobody could delete it.
+ */
+export function keepObjects(objects: readonly WantedObject[], context: ComponentContext): Promise<Running> {
+  const api = adminApi(context);
+  const keep = (wanted: WantedObject, signal: AbortSignal): Promise<void> =>
+    ensure(api, wanted, signal).catch((cause: unknown) => {
+      const name = `${wanted.type.kind} ${wanted.object.metadata.name}`;
+      throw new Error(`the ${name} can't be written: ${messageOf(cause)}`, { cause });
+    });
+  return keepReconciled((signal) => allEnded(objects.map((one) => keep(one, signal))), context);
+}
+
+/** Like `keepObjects`, for any writes. What `reconcile` throws is shown to the user. */
+export async function keepReconciled(
+  reconcile: (signal: AbortSignal) => Promise<unknown>,
+  { clock, onProblem }: ComponentContext,
+): Promise<Running> {
+  const group = createTaskGroup();
+  const attempted = new AbortController();
+  group.run('own objects', async (signal) => {
+    for (let retryMs = firstRetryMs; !signal.aborted;) {
+      const problem = await reconcile(signal).then(() => undefined, messageOf);
+      if (!signal.aborted) onProblem?.(problem);
+      attempted.abort();
+      await sleep(clock, problem === undefined ? resyncMs : retryMs, signal);
+      retryMs = problem === undefined ? firstRetryMs : Math.min(2 * retryMs, lastRetryMs);
+    }
+  });
+  await sleep(clock, firstAttemptMs, attempted.signal);
+  return group;
+}
+
+/** Creates the object, or gives it the wanted fields again. */
+export async function ensure(
+  api: ApiClient,
+  { type, object, isEditable, immutable = {} }: WantedObject,
+  signal?: AbortSignal,
+): Promise<void> {
+  const resource = api.resource(type);
+  const present = await unlessNotFound(resource.get(object.metadata, { signal }));
+  if (present && (isEditable === true || includes(present, object))) return;
+  const body = { apiVersion: type.apiVersion, kind: type.kind, ...object };
+  if (present && !includes(present, immutable)) {
+    // The old object stays unless admission accepts its replacement.
+    await resource.create(body, { dryRun: true, signal }).catch((error: unknown) => {
+      if (!isAlreadyExists(error)) throw error;
+    });
+    await resource.delete(object.metadata, {}, { signal });
+  }
+  await resource.patch(object.metadata, { type: 'application/apply-patch+yaml', body, force: true }, { signal });
+}
+
+/** Whether `present` has all fields of `wanted`, with their values. */
+function includes(present: unknown, wanted: unknown): boolean {
+  if (Array.isArray(wanted)) {
+    return (
+      Array.isArray(present) && present.length === wanted.length && wanted.every((one, i) => includes(present[i], one))
+    );
+  }
+  if (!isRecord(wanted)) return present === wanted;
+  return isRecord(present) && Object.entries(wanted).every(([key, value]) => includes(present[key], value));
+}

@@ -1,0 +1,82 @@
+/** Asks an API server who leads each election. */
+import type { ElectionReport, ElectionStatus } from '@flotilla/api';
+import { openRestConnection, readText } from '@flotilla/api-client/rest';
+import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { prefixRange } from '@flotilla/etcd-client';
+import type { AdminClients } from '../manager/component.ts';
+
+export interface ElectionReader {
+  /**
+   * Returns no elections if the server is not Flotilla's.
+   * @throws OperatingError `API_UNREACHABLE`, `ELECTIONS_UNREADABLE`
+   */
+  readonly read: (signal: AbortSignal) => Promise<readonly ElectionStatus[]>;
+  readonly close: () => void;
+}
+
+export function openElectionReader(access: AdminClients['access']): ElectionReader {
+  const connection = openRestConnection({ ...access, userAgent: 'flotilla' });
+  return {
+    async read(signal) {
+      const response = await connection.send({ method: 'GET', path: '/flotilla/elections', signal });
+      const text = await readText(connection.server, response);
+      if (response.statusCode === 200) return (JSON.parse(text) as ElectionReport).elections;
+      if (response.statusCode === 404) return [];
+      const status = `${response.statusCode} ${response.statusMessage}`;
+      throw new OperatingError('ELECTIONS_UNREADABLE', `failed to get /flotilla/elections: ${status}`);
+    },
+    close: () => connection.close(),
+  };
+}
+
+/** Like `ElectionReader.read`, over a connection of its own. */
+export function readElections(access: AdminClients['access'], signal: AbortSignal): Promise<readonly ElectionStatus[]> {
+  const reader = openElectionReader(access);
+  return reader.read(signal).finally(reader.close);
+}
+
+interface FollowOptions {
+  /** Called when a candidate of a fenced election comes, goes or disconnects. */
+  readonly onChange: () => void;
+  readonly clock: Clock;
+  /** Must be aborted before `close` is called. */
+  readonly signal: AbortSignal;
+}
+
+/** A reader for a program that stays: it tells when to read again, and takes over the administrator's renewed certificates. */
+export function followElections(
+  admin: AdminClients,
+  { onChange, clock, signal }: FollowOptions,
+): { readonly read: ElectionReader['read']; close(): Promise<void> } {
+  let { access } = admin;
+  let reader = openElectionReader(access);
+  const watch = async (): Promise<void> => {
+    while (!signal.aborted) {
+      try {
+        for await (const { type } of admin.etcd.watch({ ...prefixRange('/flotilla/'), signal })) {
+          if (type === 'events') onChange();
+        }
+      } catch (error) {
+        // The store was compacted, or the client was replaced. Either way a change may have been missed.
+        if (!(error instanceof Error)) throw error;
+        onChange();
+      }
+      await sleep(clock, 1_000, signal);
+    }
+  };
+  const watching = watch();
+  return {
+    read(limited) {
+      if (access !== admin.access) {
+        reader.close();
+        ({ access } = admin);
+        reader = openElectionReader(access);
+      }
+      return reader.read(limited);
+    },
+    async close() {
+      reader.close();
+      await watching;
+    },
+  };
+}

@@ -1,0 +1,55 @@
+/** The objects that a local cluster creates for itself: a default StorageClass, and the Service `kube-dns`. */
+import { endpointSlices, localProvisioner, services, storageClasses } from '@flotilla/api';
+import type { ClusterDns } from '../../../cluster/src/spec.ts';
+import type { WantedObject } from '../../../machines/src/trust/objects.ts';
+import type { Component } from '../../../cluster/src/manager/component.ts';
+import { keepObjects } from '../../../cluster/src/objects/ensure-object.ts';
+
+export interface DefaultObjectsOptions {
+  readonly dns: ClusterDns | undefined;
+}
+
+export const defaultObjects: Component<DefaultObjectsOptions> = {
+  start: async ({ dns }, context) => (dns ? await keepObjects(dnsService(dns), context) : {}),
+};
+
+export const storageClass: Component<object> = {
+  start: (_, context) => keepObjects([defaultStorageClass], context),
+};
+
+/** Its volumes are directories. An existing class is left as it is. */
+export const defaultStorageClass: WantedObject = {
+  type: storageClasses,
+  object: {
+    metadata: { name: 'standard', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
+    provisioner: localProvisioner,
+    reclaimPolicy: 'Delete',
+    volumeBindingMode: 'WaitForFirstConsumer',
+    allowVolumeExpansion: true,
+  },
+  isEditable: true,
+};
+
+/** The DNS servers are not pods, so their EndpointSlice is written here too. */
+function dnsService({ address, servers }: ClusterDns): readonly WantedObject[] {
+  const [name, namespace, port] = ['kube-dns', 'kube-system', 53];
+  const ports = [
+    { name: 'dns', port, protocol: 'UDP' },
+    { name: 'dns-tcp', port, protocol: 'TCP' },
+  ];
+  const labels = { 'k8s-app': name, 'kubernetes.io/cluster-service': 'true', 'kubernetes.io/name': 'CoreDNS' };
+  const service = {
+    metadata: { name, namespace, labels },
+    spec: { clusterIP: address, ports: ports.map((one) => ({ ...one, targetPort: port })) },
+  };
+  const slice = {
+    metadata: { name, namespace, labels: { 'kubernetes.io/service-name': name } },
+    addressType: 'IPv4',
+    ports,
+    endpoints: servers.map((server) => ({ addresses: [server], conditions: { ready: true } })),
+  };
+  return [
+    { type: services, object: service, immutable: { spec: { clusterIP: address } } },
+    { type: endpointSlices, object: slice },
+  ];
+}

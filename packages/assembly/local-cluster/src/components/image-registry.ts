@@ -1,0 +1,77 @@
+/** The add-on `registry`: serves the image store on `localhost`, and tells tools where. */
+import { existsSync, readFileSync } from 'node:fs';
+import { configMaps, registryHosting, registryHostingData } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
+import { type Clock, OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
+import { defaultImageDirectory } from '@flotilla/oci';
+import { type RegistryServer, startRegistryServer } from '@flotilla/oci/server';
+import { replaceFile } from '../../../cluster/src/state/state-directory.ts';
+import { isAddonOff } from '../../../cluster/src/components/addon-watch.ts';
+import { type Component, type ComponentContext, adminApi } from '../../../cluster/src/manager/component.ts';
+import { keepObjects } from '../../../cluster/src/objects/ensure-object.ts';
+
+export interface ImageRegistryOptions {
+  /** Remembers the port, which is part of the images' names. */
+  readonly portFile: string;
+}
+
+/** As in kind's guide to local registries. */
+const defaultPort = 5001;
+const withdrawTimeoutMs = 2_000;
+
+export const imageRegistry: Component<ImageRegistryOptions> = {
+  async start({ portFile }, context) {
+    const remembered = readPort(portFile);
+    const server = await serveFrom(remembered ?? defaultPort, context.clock);
+    const { port } = server;
+    try {
+      if (remembered === undefined) replaceFile(portFile, `${port}\n`, { flush: true });
+    } catch (error) {
+      await server.close();
+      throw error;
+    }
+    const moved =
+      (remembered ?? port) === port
+        ? undefined
+        : `the registry is at localhost:${port}, because its port ${remembered} is in use: free that, or change it in ${portFile}, and restart`;
+    const hosting = await keepObjects(
+      [{ type: configMaps, object: { metadata: registryHosting, data: registryHostingData(`localhost:${port}`) } }],
+      { ...context, onProblem: (problem) => context.onProblem?.(problem ?? moved) },
+    );
+    return {
+      stopped: hosting.stopped,
+      async close() {
+        await Promise.all([hosting.close(), server.close()]);
+        await withdrawIfDisabled(context).catch((error: unknown) =>
+          context.logger().warn('failed to delete the ConfigMap of the registry', { reason: messageOf(error) }),
+        );
+      },
+    };
+  },
+};
+
+function readPort(file: string): number | undefined {
+  if (!existsSync(file)) return undefined;
+  const port = Number(readFileSync(file, 'utf8'));
+  if (Number.isInteger(port) && port > 0 && port < 65_536) return port;
+  throw new OperatingError('STATE_BROKEN', `${file} must hold a port number: correct it, or remove it`);
+}
+
+/** Takes the first free port. */
+async function serveFrom(firstPort: number, clock: Clock): Promise<RegistryServer> {
+  for (let port = firstPort; ; port++) {
+    try {
+      return await startRegistryServer({ directory: defaultImageDirectory(), port, clock });
+    } catch (error) {
+      if (codeOf(error) !== 'EADDRINUSE') throw error;
+    }
+  }
+}
+
+async function withdrawIfDisabled(context: ComponentContext): Promise<void> {
+  const api = adminApi(context);
+  if (!(await isAddonOff(api, 'registry'))) return;
+  await unlessNotFound(
+    api.resource(configMaps).delete(registryHosting, {}, { signal: timeoutSignal(withdrawTimeoutMs) }),
+  );
+}

@@ -1,0 +1,217 @@
+/**
+ * The cluster namespaces, in which the nodes of the sandbox runtime live. The control plane stays outside, and this
+ * component connects the two: a listener inside for the API, a proxy through which API servers reach kubelets, one
+ * through which kubelets reach image registries, and the pods' egress.
+ */
+import { type Clock, type EndStep, type Logger, OperatingError, endAfter, endAll, messageOf } from '@flotilla/base';
+import { startConnectProxy, startEgress } from '@flotilla/network';
+import { dialForPull } from '@flotilla/oci';
+import {
+  type NodeNetworksOptions,
+  type OwnedNamespaces,
+  addNodeNetwork,
+  createNodeNetworks,
+  endKeptNamespaces,
+  enterNetwork,
+  findKeptNamespaces,
+  gatewayOf,
+  keepNamespaces,
+  nodeNetwork,
+  routeLoadBalancers,
+  serviceRangeRoutes,
+  tryClusterNamespaces,
+} from '@flotilla/runtime';
+import { type GatewayRole, type NetworkSpec, gatewayApiPort } from '../../../cluster/src/spec.ts';
+import { type StateDirectory, replaceFile, stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
+import { type Component, SandboxUnavailableError, provided } from '../../../cluster/src/manager/component.ts';
+import { relayHostDns } from '../sandbox/host-dns.ts';
+import { forwardHostPort, hostName } from '../sandbox/host-ports.ts';
+
+/** The addresses inside the cluster namespaces. Kept namespaces are recognized by its JSON, so the order of its fields matters. */
+interface SandboxNetwork extends Pick<NetworkSpec, 'ipv6' | 'dns'> {
+  readonly serviceRange: string;
+  readonly nodes: NodeNetworksOptions['nodes'];
+}
+
+export interface NamespacesOptions extends Required<Pick<NetworkSpec, 'gateway'>>, Pick<GatewayRole, 'hostAccess'> {
+  readonly network: SandboxNetwork;
+  /** These contain the pod CIDRs of all nodes, also of those that are added later. */
+  readonly podCidrs: readonly string[];
+  readonly loadBalancerCidr: string | undefined;
+  readonly stateDirectory: string;
+  /** Whether the namespaces outlive this process, and those of an earlier process are adopted. */
+  readonly keepPods: boolean;
+}
+
+export const clusterNamespaces: Component<NamespacesOptions> = {
+  /** @throws SandboxUnavailableError, leaving nothing behind; OperatingError `KEPT_PODS_ELSEWHERE` */
+  async start(options, context) {
+    const { network, gateway, hostAccess } = options;
+    const [state, clock, logger] = [stateDirectoryAt(options.stateDirectory), context.clock, context.logger()];
+    const namespaces = adopt(options, state) ?? (await create(options, state, clock));
+    const endings: EndStep[] = [() => namespaces.close()];
+    try {
+      const { identity, access } = namespaces;
+      // These run programs, while the socket helper starts for the listeners.
+      const connecting = connectPods(namespaces, options, { clock, logger });
+      endings.unshift(async () => (await connecting).close?.());
+      const [apiListener] = await Promise.all([
+        namespaces.listen({ host: gateway.address, port: gatewayApiPort }),
+        namespaces.run(addAddresses, [hostAccess.address, ...(network.dns?.servers ?? [])]),
+      ]);
+      const toKubelets = await startConnectProxy({
+        socketPath: state.egressSocket,
+        dial: (to) => access.dial(to),
+        logger,
+      });
+      endings.unshift(() => toKubelets.close());
+      const toRegistries = await startConnectProxy({ socketPath: state.registriesSocket, dial: dialForPull, logger });
+      endings.unshift(() => toRegistries.close());
+      replaceFile(state.egress, egressSelectorConfiguration(toKubelets.socketPath));
+      const dns = { address: gateway.address, names: new Map([[hostName, [hostAccess.address]]]) };
+      endings.unshift(await relayHostDns(namespaces, { ...dns, resolverFile: state.resolver, clock, logger }));
+      for (const port of hostAccess.ports)
+        endings.unshift(await forwardHostPort(namespaces, { host: hostAccess.address, port }, logger));
+      const { limitation, hasNftables } = await connecting;
+      const enterNode = (name: string) => enterNetwork({ identity, network: nodeNetwork(identity.pid, name) });
+      const output = {
+        pid: identity.pid,
+        hasNftables,
+        registryProxy: toRegistries.socketPath,
+        enterGateway: enterNetwork({ identity, network: namespaces.network }),
+        enterNode,
+      };
+      const changes = networkChanges(
+        namespaces,
+        nodeNetworksOf(options),
+        hasNftables ? options.loadBalancerCidr : undefined,
+      );
+      return {
+        outputs: { namespaces: output },
+        shared: {
+          clusterNetwork: { access, apiListener, listen: (at) => namespaces.listen(at), limitation, ...changes },
+        },
+        close: () => endAll(endings),
+      };
+    } catch (error) {
+      return await endAfter(error, endings);
+    }
+  },
+};
+
+export type LateNetworksOptions = Pick<NodeNetworksOptions, 'nodes'>;
+
+/** Gives networks to the nodes of `flotilla node add`. A change of the namespaces' own plan would restart all pods. */
+export const lateNetworks: Component<LateNetworksOptions> = {
+  async start({ nodes }, { shared }) {
+    await provided(shared.clusterNetwork, 'the cluster network').addNodes(nodes);
+    return {};
+  },
+};
+
+/** The changes of a running network, which are made one at a time. */
+function networkChanges(
+  namespaces: OwnedNamespaces,
+  initial: NodeNetworksOptions,
+  loadBalancerCidr: string | undefined,
+) {
+  let layout = initial;
+  let route = serviceRangeRoutes(namespaces, layout);
+  let serviceCidrs: readonly string[] = [];
+  let last = Promise.resolve();
+  const inOrder = (change: () => Promise<void>): Promise<void> => (last = last.then(change, change));
+  return {
+    routeServiceCidrs: (cidrs: readonly string[]) => inOrder(() => route((serviceCidrs = cidrs))),
+    addNodes: (nodes: NodeNetworksOptions['nodes']) =>
+      inOrder(async () => {
+        for (const node of nodes.filter(({ name }) => layout.nodes.every((one) => one.name !== name))) {
+          await addNodeNetwork(namespaces, layout, node);
+          layout = { ...layout, nodes: [...layout.nodes, node] };
+          if (loadBalancerCidr !== undefined) await routeLoadBalancers(namespaces, [node], loadBalancerCidr);
+        }
+        route = serviceRangeRoutes(namespaces, layout);
+        await route(serviceCidrs);
+      }),
+  };
+}
+
+/** Ends the pods that an earlier start has kept, if there are any. */
+export function removeKeptNamespaces(state: StateDirectory, clock: Clock): Promise<void> {
+  return endKeptNamespaces(state.keptNamespaces, clock);
+}
+
+/** Returns the namespaces that an earlier start has kept. Their links and routes fit only the network of that start. */
+function adopt({ network, keepPods }: NamespacesOptions, state: StateDirectory): OwnedNamespaces | undefined {
+  const kept = keepPods ? findKeptNamespaces(state.keptNamespaces) : undefined;
+  if (!kept || kept.layout === JSON.stringify(network)) return kept?.namespaces;
+  throw new OperatingError(
+    'KEPT_PODS_ELSEWHERE',
+    'the kept pods live in a network that was made for other `kubelets`, `dns`, ranges or `dualStack`: ' +
+      'undo that change of the config, or start once without `nodes.keepPods`, which restarts all pods',
+  );
+}
+
+const addAddresses = 'for address; do ip address replace "$address/32" dev nodes || exit 1; done';
+
+async function create(options: NamespacesOptions, state: StateDirectory, clock: Clock): Promise<OwnedNamespaces> {
+  const { network, keepPods } = options;
+  await removeKeptNamespaces(state, clock);
+  const trial = await tryClusterNamespaces();
+  if (!trial.works) throw new SandboxUnavailableError(trial);
+  const { namespaces } = trial;
+  try {
+    await createNodeNetworks(namespaces, nodeNetworksOf(options));
+    if (!keepPods) return namespaces;
+    return await keepNamespaces({ namespaces, layout: JSON.stringify(network) }, state.keptNamespaces);
+  } catch (error) {
+    return await endAfter(error, [() => namespaces.close()]);
+  }
+}
+
+function nodeNetworksOf({
+  network: { nodes, serviceRange: serviceCidr, ipv6 },
+  gateway,
+}: NamespacesOptions): NodeNetworksOptions {
+  return { nodes, gateway: `${gateway.address}/${gateway.prefixLength}`, serviceCidr, ipv6 };
+}
+
+/** Connects pods to the outside and to load balancers. A cluster is of use without that, so a failure is only reported. */
+async function connectPods(
+  namespaces: OwnedNamespaces,
+  options: NamespacesOptions,
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+): Promise<{ readonly close?: EndStep; readonly limitation?: string; readonly hasNftables: boolean }> {
+  const { network, loadBalancerCidr } = options;
+  const clusterRanges = rangesOf(options);
+  const [egress, isRouted] = await Promise.all([
+    startEgress({ gateway: gatewayOf(namespaces), clusterRanges, clock, logger }).catch(messageOf),
+    loadBalancerCidr &&
+      routeLoadBalancers(namespaces, network.nodes, loadBalancerCidr).then(
+        () => true,
+        (error: unknown) =>
+          logger.warn("pods can't reach load balancers at their external IPs", { reason: messageOf(error) }),
+      ),
+  ]);
+  const hasNftables = isRouted === true;
+  if (typeof egress === 'string') {
+    return {
+      hasNftables,
+      limitation: `they reach nothing outside of the cluster (${egress}): install the packages nftables and slirp4netns`,
+    };
+  }
+  const limitation = "they can't ping hosts outside of the cluster: that needs slirp4netns, see `flotilla doctor`";
+  return { hasNftables, close: () => egress.close(), ...(egress.provider === 'built-in' && { limitation }) };
+}
+
+function rangesOf(options: NamespacesOptions): readonly string[] {
+  const { gateway, serviceCidr, ipv6 } = nodeNetworksOf(options);
+  return [gateway, serviceCidr, ...options.podCidrs, ...(ipv6 ? [ipv6.gateway, ipv6.serviceCidr] : [])];
+}
+
+/** As JSON, which is valid YAML. */
+function egressSelectorConfiguration(socketPath: string): string {
+  const connection = { proxyProtocol: 'HTTPConnect', transport: { uds: { udsName: socketPath } } };
+  const egressSelections = [{ name: 'cluster', connection }];
+  const document = { apiVersion: 'apiserver.k8s.io/v1beta1', kind: 'EgressSelectorConfiguration', egressSelections };
+  return `${JSON.stringify(document, undefined, 2)}\n`;
+}

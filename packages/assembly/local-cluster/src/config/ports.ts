@@ -1,0 +1,148 @@
+/**
+ * Chooses a number for every port that a config leaves open. The numbers are kept with the cluster's state, so that
+ * kubeconfigs stay valid, for as long as they are free. Ports are drawn below the range from which systems take the ports
+ * of outgoing connections.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { type Server, createServer } from 'node:net';
+import { type Clock, OperatingError, type Randomness, codeOf, isRecord, sleep } from '@flotilla/base';
+import { pathText } from '@flotilla/base/schema';
+import { loopback } from '../../../cluster/src/spec.ts';
+import { isCopy } from '../../../cluster/src/state/origin.ts';
+import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
+import { type ClusterConfig, type PortUse, formerLoadBalancerField, portUses } from './cluster-config.ts';
+
+const firstPort = 20_000;
+const portCount = 12_000;
+
+/** The processes of a cluster that was killed a moment ago may still hold its ports. */
+const [releaseTimeoutMs, releasePollMs] = [3_000, 100];
+
+/** Like `drawPorts`, but replaces the drawn ports that another program has taken since, and in a copy all of them. */
+export async function settlePorts(
+  config: ClusterConfig,
+  state: StateDirectory,
+  { clock, randomness }: { readonly clock: Clock; readonly randomness: Randomness },
+): Promise<ClusterConfig> {
+  const kept = await drawPorts(config, state.drawn, randomness);
+  const first = readFirstPeerPorts(state);
+  const hasData = kept.brain.members.some(({ name }) => existsSync(state.brain(name)));
+  for (const { name, peerPort } of kept.brain.members) if (!hasData || !first.has(name)) first.set(name, peerPort);
+  writePorts(state.firstPeerPorts, first);
+  const drawn = [...readPorts(state.drawn).values()];
+  return drawPorts(config, state.drawn, randomness, isCopy(state) ? drawn : await stayTaken(drawn, clock));
+}
+
+/** Member name → the peer port with which it began. Its id and its cluster's are derived from that. */
+export function readFirstPeerPorts(state: StateDirectory): Map<string, number> {
+  return readPorts(state.firstPeerPorts);
+}
+
+async function stayTaken(ports: readonly number[], clock: Clock): Promise<readonly number[]> {
+  const deadlineMs = clock.monotonicMs() + releaseTimeoutMs;
+  for (;;) {
+    const taken = await takenPorts(ports);
+    if (taken.length === 0 || clock.monotonicMs() > deadlineMs) return taken;
+    await sleep(clock, releasePollMs);
+  }
+}
+
+/** Those of the ports that this user can't listen on at 127.0.0.1. */
+export async function takenPorts(ports: readonly number[]): Promise<readonly number[]> {
+  const free = await Promise.all(ports.map(isFree));
+  return ports.filter((_, i) => free[i] === false);
+}
+
+/**
+ * Returns the config with all ports assigned.
+ * @param file where the assigned ports are persisted
+ * @param lost ports of that file to replace
+ */
+export async function drawPorts(
+  config: ClusterConfig,
+  file: string,
+  randomness: Randomness,
+  lost: readonly number[] = [],
+): Promise<ClusterConfig> {
+  const drawn = readPorts(file);
+  const taken = new Set([...drawn.values(), ...portUses(config).map(({ port }) => port)]);
+  for (const [key, port] of drawn) if (lost.includes(port)) drawn.delete(key);
+  let changed = lost.length > 0;
+  for (const { path, port } of portUses(config)) {
+    const key = pathText(path);
+    if (port !== 0 || drawn.has(key)) continue;
+    const free = await freePort(taken, randomness);
+    drawn.set(key, free);
+    taken.add(free);
+    changed = true;
+  }
+  if (changed) writePorts(file, drawn);
+  const resolve = (port: number, key: string): number => (port === 0 ? (drawn.get(key) ?? 0) : port);
+  return {
+    ...config,
+    apiLoadBalancer: { port: resolve(config.apiLoadBalancer.port, 'apiLoadBalancer.port') },
+    brain: {
+      ...config.brain,
+      members: config.brain.members.map((member, i) => ({
+        ...member,
+        clientPort: resolve(member.clientPort, `brain.members[${i}].clientPort`),
+        peerPort: resolve(member.peerPort, `brain.members[${i}].peerPort`),
+      })),
+    },
+    apiServers: config.apiServers.map((server, i) => ({
+      ...server,
+      port: resolve(server.port, `apiServers[${i}].port`),
+    })),
+    kubelets: config.kubelets.map((kubelet, i) => ({ ...kubelet, port: resolve(kubelet.port, `kubelets[${i}].port`) })),
+  };
+}
+
+/** @throws OperatingError `PORT_IN_USE`, naming every port that another program of this machine holds. */
+export async function checkPortsFree(uses: readonly PortUse[], configFile: string): Promise<void> {
+  const taken = await takenPorts(uses.map(({ port }) => port));
+  const blocked = uses.filter(({ port }) => taken.includes(port));
+  if (blocked.length === 0) return;
+  const problems = blocked.map(
+    ({ port, owner, path }) =>
+      `port ${port}, for ${owner}, is in use by another program: stop that program, or change ${pathText(path)} in ${configFile}`,
+  );
+  throw new OperatingError('PORT_IN_USE', problems.join('\n'));
+}
+
+function writePorts(file: string, ports: ReadonlyMap<string, number>): void {
+  replaceFile(file, `${JSON.stringify(Object.fromEntries(ports), undefined, 2)}\n`, { flush: true });
+}
+
+function readPorts(file: string): Map<string, number> {
+  if (!existsSync(file)) return new Map();
+  const text = readFileSync(file, 'utf8');
+  let content: unknown;
+  try {
+    content = JSON.parse(text);
+  } catch (cause) {
+    throw new OperatingError('STATE_BROKEN', `${file} is damaged: repair it, or choose another --state-dir`, { cause });
+  }
+  const entries = Object.entries(isRecord(content) ? content : {});
+  const current = (key: string): string => key.replace(formerLoadBalancerField, 'apiLoadBalancer');
+  return new Map(entries.flatMap(([key, port]) => (typeof port === 'number' ? [[current(key), port]] : [])));
+}
+
+async function freePort(taken: ReadonlySet<number>, randomness: Randomness): Promise<number> {
+  for (let attempt = 0; attempt < 1000; attempt++) {
+    const port = firstPort + Math.floor(randomness.next() * portCount);
+    if (!taken.has(port) && (await isFree(port))) return port;
+  }
+  throw new OperatingError('NO_FREE_PORT', `no free port found from ${firstPort} to ${firstPort + portCount - 1}`);
+}
+
+function isFree(port: number): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const server: Server = createServer();
+    server.once('error', (error) => {
+      const code = codeOf(error);
+      if (code === 'EADDRINUSE' || code === 'EACCES') resolve(false);
+      else reject(error);
+    });
+    server.listen(port, loopback, () => server.close(() => resolve(true)));
+  });
+}

@@ -1,0 +1,235 @@
+/**
+ * Finds out what this machine allows a local cluster. Where it can, it tries the real thing in temporary namespaces,
+ * because no setting is conclusive. It changes nothing.
+ */
+import { dialTcp, messageOf, silentLogger, systemClock, timeoutSignal } from '@flotilla/base';
+import {
+  controllersOf,
+  delegatedCgroup,
+  hasSubordinateIds,
+  hasSubordinateRanges,
+  hasSystemd,
+  isInstalled,
+  isRootOfMachine,
+  missingPackages,
+  usermodCommand,
+} from '@flotilla/linux';
+import { startEgress } from '@flotilla/network';
+import { hostOf, portOf, proxyFor } from '@flotilla/oci';
+import {
+  type OwnedNamespaces,
+  type SandboxUnavailable,
+  gatewayOf,
+  missingSysctls,
+  readSetting,
+  tryClusterNamespaces,
+} from '@flotilla/runtime';
+import { controlPlanePorts } from './config/cluster-config.ts';
+import { loadClusterConfig } from './config/load.ts';
+import { takenPorts } from './config/ports.ts';
+import { shippedConfig } from '../../cluster/src/package-files.ts';
+
+export interface Finding {
+  readonly found: string;
+  /** Absent if nothing is missing. */
+  readonly lack?: {
+    /** A sentence on what does not work. */
+    readonly cost: string;
+    /** Lines for a shell. */
+    readonly remedy: readonly string[];
+  };
+}
+
+export interface Diagnosis {
+  readonly runsImages: boolean;
+  /** Subject → finding, the most important first. */
+  readonly findings: Readonly<Record<string, Finding>>;
+}
+
+type Environment = Parameters<typeof proxyFor>[1];
+
+export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
+  const trial = await tryClusterNamespaces();
+  const namespaces = trial.works ? trial.namespaces : undefined;
+  try {
+    const findings = {
+      'user namespaces': trial.works ? { found: 'a trial pod ran' } : withoutSandbox(trial),
+      ...(process.platform === 'linux' && {
+        'subordinate ids': subordinateIds(namespaces),
+        cgroups: cgroups(namespaces),
+        nft: await nftables(namespaces),
+        'pasta or slirp4netns': await egress(namespaces),
+        'ports below 1024': privilegedPorts(),
+      }),
+      ports: await fixedPorts(),
+      proxy: await httpProxy(env),
+    };
+    return { runsImages: trial.works, findings };
+  } finally {
+    await namespaces?.close();
+  }
+}
+
+function lacking(found: string, cost: string, remedy: readonly string[]): Finding {
+  return { found, lack: { cost, remedy } };
+}
+
+/** Package managers, each with its names for Debian's packages. */
+const installers: Readonly<
+  Record<string, { readonly verb: string; readonly names?: Readonly<Record<string, string>> }>
+> = {
+  'apt-get': { verb: 'install' },
+  dnf: { verb: 'install', names: { uidmap: 'shadow-utils', iproute2: 'iproute' } },
+  zypper: { verb: 'install', names: { uidmap: 'shadow' } },
+  pacman: { verb: '-S', names: { uidmap: 'shadow' } },
+  apk: { verb: 'add', names: { uidmap: 'shadow-subids' } },
+};
+
+function install(...packages: readonly string[]): string {
+  const found = Object.entries(installers).find(([program]) => isInstalled(program));
+  if (!found) return `# install ${packages.join(', ')}`;
+  const [program, { verb, names }] = found;
+  return `sudo ${program} ${verb} ${packages.map((name) => names?.[name] ?? name).join(' ')}`;
+}
+
+/** Takes effect at once, and after a reboot. */
+function setSysctl(assignment: string): string {
+  return `sudo sysctl -w ${assignment} | sudo tee -a /etc/sysctl.d/99-flotilla.conf`;
+}
+
+const linuxMachines: Partial<Record<NodeJS.Platform, readonly string[]>> = {
+  darwin: [
+    'brew install lima && limactl start    # an Ubuntu VM',
+    'npm pack    # in your clone of Flotilla, below your home directory',
+    'lima sudo snap install node --classic',
+    'lima sudo npm install --global ./flotilla-*.tgz',
+    'lima    # a shell in the VM; there: cd && flotilla doctor',
+  ],
+  win32: ['wsl --install    # then install Node and Flotilla in it'],
+};
+
+function withoutSandbox({ reason, remedy }: SandboxUnavailable): Finding {
+  const packages = process.platform === 'linux' ? missingPackages() : [];
+  const commands = linuxMachines[process.platform] ?? [
+    ...(packages.length > 0 ? [install(...packages)] : []),
+    ...missingSysctls(readSetting).map(setSysctl),
+  ];
+  const cost =
+    "Images do not run. Pods with `image: none` are plain processes that share this machine's ports and files.";
+  return lacking(reason, cost, commands.length > 0 ? commands : [`# ${remedy}`]);
+}
+
+function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {
+  if (isRootOfMachine()) return { found: 'root needs none' };
+  if (hasSubordinateIds()) return { found: 'they are mapped' };
+  const cost =
+    "Images that switch to another user, as nginx's and PostgreSQL's do, fail unless the pod sets runAsUser.";
+  const range = hasSubordinateRanges() ? [] : [usermodCommand()];
+  if (!isInstalled('newuidmap')) return lacking('newuidmap is not installed', cost, [install('uidmap'), ...range]);
+  if (range.length > 0) return lacking('you have no range in /etc/subuid and /etc/subgid', cost, range);
+  if (!namespaces) return { found: 'configured, but not tried' };
+  return lacking('unshare does not map them', cost, [
+    'unshare --map-root-user --map-auto true    # says why; it needs util-linux 2.38',
+  ]);
+}
+
+function cgroups(namespaces: OwnedNamespaces | undefined): Finding {
+  const cgroup = namespaces?.cgroup ?? delegatedCgroup();
+  const missing = ['cpu', 'memory', 'pids'].filter((one) => !controllersOf(cgroup).includes(one));
+  if (missing.length === 0) return { found: 'cpu, memory and pids are delegated' };
+  const polled = missing.filter((one) => one !== 'cpu');
+  const cost = [
+    ...(missing.includes('cpu') ? ['CPU limits are not enforced.'] : []),
+    ...(polled.length > 0 ? [`Limits on ${polled.join(' and ')} are polled, so a pod can exceed them briefly.`] : []),
+  ].join(' ');
+  const found = `not delegated to you: ${missing.join(', ')}`;
+  if (!hasSystemd())
+    return lacking(found, cost, [
+      'sudo flotilla up    # without systemd only root has them; a container needs --privileged',
+    ]);
+  const dropIns = '/etc/systemd/system/user@.service.d';
+  const remedy =
+    cgroup.length === 0
+      ? ['systemd-run --user --scope -p Delegate=yes flotilla up    # needs cgroup v2']
+      : [
+          `sudo mkdir -p ${dropIns}`,
+          `printf '[Service]\\nDelegate=cpu memory pids\\n' | sudo tee ${dropIns}/delegate.conf    # then reboot`,
+        ];
+  return lacking(found, cost, remedy);
+}
+
+const untried: Finding = { found: 'installed, but not tried' };
+
+async function nftables(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
+  const cost = 'Pods reach nothing outside the cluster, NetworkPolicies are not enforced, and Services are slower.';
+  if (!isInstalled('nft')) return lacking('not installed', cost, [install('nftables')]);
+  if (!namespaces) return untried;
+  try {
+    await namespaces.run('nft "add table ip trial; add chain ip trial nat { type nat hook output priority 0; }"', []);
+    return { found: 'rules can be loaded' };
+  } catch (error) {
+    return lacking(messageOf(error), cost, ['sudo modprobe -a nf_tables nft_chain_nat']);
+  }
+}
+
+async function egress(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
+  const cost = "Egress goes through a built-in proxy, so pods can't ping hosts outside the cluster.";
+  const candidates = (['slirp4netns', 'pasta'] as const).filter(isInstalled);
+  if (candidates.length === 0) return lacking('neither is installed', cost, [install('slirp4netns')]);
+  if (!namespaces || !isInstalled('nft')) return untried;
+  try {
+    const running = await startEgress({
+      gateway: gatewayOf(namespaces),
+      clusterRanges: [],
+      candidates,
+      clock: systemClock,
+      logger: silentLogger,
+    });
+    await running.close();
+    return { found: `${running.provider} starts` };
+  } catch (error) {
+    const remedy = candidates.includes('slirp4netns')
+      ? 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'
+      : install('slirp4netns');
+    return lacking(`neither starts (${messageOf(error)})`, cost, [remedy]);
+  }
+}
+
+function privilegedPorts(): Finding {
+  const first = isRootOfMachine() ? 0 : Number(readSetting('net/ipv4/ip_unprivileged_port_start') ?? 1024);
+  if (first <= 80) return { found: 'you may listen on 80 and 443' };
+  const cost = 'Load balancers and Ingresses add 8000 to such a port: 80 becomes 8080.';
+  return lacking(`only root may listen below ${first}`, cost, [setSysctl('net.ipv4.ip_unprivileged_port_start=80')]);
+}
+
+async function fixedPorts(): Promise<Finding> {
+  const taken = await takenPorts(controlPlanePorts(loadClusterConfig(shippedConfig('local'))).map(({ port }) => port));
+  if (taken.length === 0) return { found: 'those of `--config local` are free' };
+  const cost = '`up --config local` does not start, unless it is what uses them. A plain `up` picks free ports.';
+  return lacking(`in use: ${taken.join(', ')}`, cost, [
+    `sudo lsof -nP -sTCP:LISTEN -iTCP:${taken.join()}    # shows what to stop`,
+  ]);
+}
+
+const proxyTimeoutMs = 5_000;
+
+/** Never shows a proxy's URL, which may hold a password. */
+async function httpProxy(env: Environment): Promise<Finding> {
+  try {
+    const proxy = proxyFor(new URL('https://registry-1.docker.io'), env);
+    if (proxy)
+      (
+        await dialTcp({ host: hostOf(proxy), port: portOf(proxy) }, { signal: timeoutSignal(proxyTimeoutMs) })
+      ).destroy();
+    if (!proxyFor(new URL('http://web.localhost'), env))
+      return { found: proxy ? `images are pulled through ${proxy.host}` : 'none is used' };
+  } catch (error) {
+    return lacking(messageOf(error), "Images can't be pulled.", [
+      'export HTTPS_PROXY=http://HOST:PORT    # or: unset HTTPS_PROXY https_proxy',
+    ]);
+  }
+  const exceptions = '"${no_proxy:-$NO_PROXY},localhost,.localhost,127.0.0.0/8"';
+  return lacking('NO_PROXY does not cover this machine', "curl asks the proxy for the cluster's URLs.", [
+    `no_proxy=${exceptions}; export no_proxy NO_PROXY="$no_proxy"`,
+  ]);
+}

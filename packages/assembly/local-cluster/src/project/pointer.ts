@@ -1,0 +1,69 @@
+/**
+ * `PROJECT/.flotilla/project-id`: the id by which a renamed project finds its clusters. It is no secret. It is not trusted
+ * either, because a container that mounts the project can put anything in its place.
+ */
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { OperatingError, codeOf, writeFileAtomically } from '@flotilla/base';
+import { projectMarker } from '../../../cluster/src/state/state-directory.ts';
+import { projectIdPattern } from '../state/project-records.ts';
+
+export type Pointer = { readonly type: 'missing' | 'damaged' } | { readonly type: 'valid'; readonly id: string };
+
+const pointerMaxBytes = 64;
+
+export const pointerFile = (project: string): string => join(project, projectMarker, 'project-id');
+
+/** Follows no symlink, never blocks, and reads only a few bytes. */
+export function readPointer(project: string): Pointer {
+  const file = pointerFile(project);
+  let descriptor: number;
+  try {
+    if (!lstatSync(dirname(file)).isDirectory()) return { type: 'damaged' };
+    descriptor = openSync(file, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  } catch (error) {
+    return { type: codeOf(error) === 'ENOENT' ? 'missing' : 'damaged' };
+  }
+  try {
+    if (!fstatSync(descriptor).isFile()) return { type: 'damaged' };
+    const bytes = Buffer.alloc(pointerMaxBytes);
+    const id = bytes.toString('utf8', 0, readSync(descriptor, bytes)).trim();
+    return projectIdPattern.test(id) ? { type: 'valid', id } : { type: 'damaged' };
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function pointsTo(project: string, id: string): boolean {
+  const pointer = readPointer(project);
+  return pointer.type === 'valid' && pointer.id === id;
+}
+
+/** Also makes Git ignore the pointer. Writes through no symlink. @throws OperatingError `STATE_UNUSABLE`, and Node's errors */
+export function writePointer(project: string, id: string): void {
+  const file = pointerFile(project);
+  const directory = dirname(file);
+  const found = lstatSync(directory, { throwIfNoEntry: false });
+  if (!found) mkdirSync(directory, { recursive: true });
+  else if (!found.isDirectory())
+    throw new OperatingError('STATE_UNUSABLE', `${directory} is not a directory: remove it`);
+  const ignoreFile = join(directory, '.gitignore');
+  if (!lstatSync(ignoreFile, { throwIfNoEntry: false })) writeFileSync(ignoreFile, '*\n', { flag: 'wx' });
+  if (pointsTo(project, id)) return;
+  writeFileAtomically(file, `${id}\n`, { mode: 0o666, flush: true });
+}
+
+/** Removes the pointer if it has this id. Its directory stays, and keeps marking the top of the project. */
+export function removePointer(project: string, id: string): void {
+  if (pointsTo(project, id)) rmSync(pointerFile(project));
+}

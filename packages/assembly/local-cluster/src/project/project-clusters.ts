@@ -1,0 +1,49 @@
+/** Finds the clusters of a project. Nothing here changes a file. */
+import { existsSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { type StateDirectory, isLocalCluster, projectMarker, stateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import { linkedClusters } from '../user/cluster-list.ts';
+import { type ProjectMatch, matchProject } from './match-project.ts';
+import { readPointer } from './pointer.ts';
+import { directoryFingerprint, entriesIn, hasState, listProjects } from '../state/project-records.ts';
+
+export interface ProjectClusters {
+  readonly match: ProjectMatch;
+  /** The clusters that commands may use. They include `legacy`. */
+  readonly clusters: readonly StateDirectory[];
+  /** The clusters that an older version has started in the project's `.flotilla`, as the user's list of clusters confirms. */
+  readonly legacy: readonly StateDirectory[];
+  /**
+   * The other directories in `.flotilla` that look like clusters. A container or a cloned repository can forge one, with
+   * keys that it knows and a kubeconfig that runs a program, so no file in them is read unless the user asks for it.
+   */
+  readonly unconfirmed: readonly StateDirectory[];
+}
+
+/** @param path the project's directory, without symlinks. @throws OperatingError `STATE_BROKEN` */
+export function findProjectClusters(path: string): ProjectClusters {
+  const match = matchProject({
+    path,
+    fingerprint: directoryFingerprint(path),
+    pointer: readPointer(path),
+    projects: listProjects().map((project) => ({ ...project, hasState: hasState(project) })),
+    exists: existsSync,
+  });
+  const own = match.type === 'own' || match.type === 'renamed' ? clustersIn(match.project.base) : [];
+  const marker = join(path, projectMarker);
+  const isNameFree = ({ root }: StateDirectory): boolean => !own.some((one) => basename(one.root) === basename(root));
+  const legacy = linkedClusters().filter((state) => dirname(state.root) === marker && isNameFree(state));
+  const unconfirmed = clustersIn(marker).filter(({ root }) => !legacy.some((state) => state.root === root));
+  return { match, clusters: [...own, ...legacy], legacy, unconfirmed };
+}
+
+function clustersIn(base: string): readonly StateDirectory[] {
+  return entriesIn(base)
+    .map((name) => stateDirectory(name, base))
+    .filter(isLocalCluster);
+}
+
+/** All local clusters of the user, in projects and elsewhere. */
+export function listedClusters(): readonly StateDirectory[] {
+  return [...listProjects().flatMap(({ base }) => clustersIn(base)), ...linkedClusters()];
+}

@@ -1,0 +1,57 @@
+/** The sandbox of one image build: namespaces of its own, with the egress and the name resolution that pods have. */
+import {
+  type Clock,
+  type EndStep,
+  OperatingError,
+  allEnded,
+  codeOf,
+  endAll,
+  ipAddressIn,
+  messageOf,
+  silentLogger,
+} from '@flotilla/base';
+import { startEgress } from '@flotilla/network';
+import type { StepRunner } from '@flotilla/oci/build';
+import { createStepRunner, gatewayOf, tryClusterNamespaces } from '@flotilla/runtime';
+import { freeNodeRange } from '../config/ranges.ts';
+import { startHostDns } from './host-dns.ts';
+
+/** @throws OperatingError `SANDBOX_UNAVAILABLE` */
+export async function openBuildSandbox(options: {
+  readonly clock: Clock;
+  readonly report: (line: string) => void;
+}): Promise<StepRunner> {
+  const [trial, range] = await Promise.all([tryClusterNamespaces({ startsPod: false }), freeNodeRange()]);
+  if (!trial.works) throw new OperatingError('SANDBOX_UNAVAILABLE', `no sandbox: ${trial.reason}; ${trial.remedy}`);
+  const { namespaces } = trial;
+  const router = ipAddressIn(range, 1);
+  const context = { clock: options.clock, logger: silentLogger };
+  const endings: EndStep[] = [];
+
+  const connectEgress = async (): Promise<void> => {
+    try {
+      const egress = await startEgress({ ...context, gateway: gatewayOf(namespaces), clusterRanges: [range] });
+      endings.push(() => egress.close());
+    } catch (error) {
+      if (codeOf(error) !== 'EGRESS_FAILED') throw error;
+      options.report(
+        `WARNING: RUN has no network (${messageOf(error)}): install the packages nftables and slirp4netns`,
+      );
+    }
+  };
+
+  const runner = createStepRunner({
+    namespaces,
+    address: ipAddressIn(range, 2),
+    router,
+    async connect() {
+      const resolving = startHostDns(namespaces, { ...context, address: router }).then((dns) => {
+        endings.push(dns.close);
+        return dns.settings();
+      });
+      await allEnded([resolving, connectEgress()]);
+      return resolving;
+    },
+  });
+  return { ...runner, close: () => endAll([...endings, () => runner.close()]) };
+}

@@ -1,0 +1,42 @@
+/** The small JSON files in which a local cluster keeps what its user has asked for. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { OperatingError, codeOf, messageOf, sleep, systemClock } from '@flotilla/base';
+import { type GenericSchema, parse } from 'valibot';
+import { replaceFile } from '../../../cluster/src/state/state-directory.ts';
+
+/** Undefined if there is no such file. @throws OperatingError `STATE_BROKEN` */
+export function readRecord<T>(file: string, schema: GenericSchema<unknown, T>): T | undefined {
+  if (!existsSync(file)) return undefined;
+  try {
+    return parse(schema, JSON.parse(readFileSync(file, 'utf8')));
+  } catch (cause) {
+    const text = `${file} is damaged (${messageOf(cause)}): repair or remove it`;
+    throw new OperatingError('STATE_BROKEN', text, { cause });
+  }
+}
+
+export function writeRecord(file: string, record: object): void {
+  replaceFile(file, `${JSON.stringify(record, undefined, 2)}\n`, { flush: true });
+}
+
+const [lockAttempts, lockRetryMs] = [100, 30];
+
+/** Runs `change` while holding `FILE.lock`, as kubectl does for a kubeconfig. @throws OperatingError `FILE_LOCKED` */
+export async function whileLocked<T>(file: string, change: () => T): Promise<T> {
+  const lock = `${file}.lock`;
+  for (let attempt = 0; attempt < lockAttempts; attempt++) {
+    try {
+      writeFileSync(lock, '', { flag: 'wx' });
+    } catch (error) {
+      if (codeOf(error) !== 'EEXIST') throw error;
+      await sleep(systemClock, lockRetryMs);
+      continue;
+    }
+    try {
+      return change();
+    } finally {
+      rmSync(lock, { force: true });
+    }
+  }
+  throw new OperatingError('FILE_LOCKED', `${file} is locked: if no other program is changing it, remove ${lock}`);
+}

@@ -1,0 +1,28 @@
+/** `members.json`: the members with which a local cluster's store was founded. */
+import { existsSync, readdirSync } from 'node:fs';
+import { OperatingError } from '@flotilla/base';
+import { array, string } from 'valibot';
+import { readRecord, writeRecord } from './records.ts';
+import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
+
+/**
+ * Records the members at the first start, and rejects others later: new ones would found an empty store beside the old
+ * one, and fewer may have no quorum.
+ * @throws OperatingError `MEMBERS_CHANGED`
+ */
+export function pinMembers(state: StateDirectory, members: readonly { readonly name: string }[]): void {
+  const wanted = members.map(({ name }) => name).toSorted();
+  const withData = existsSync(state.brain(''))
+    ? readdirSync(state.brain('')).filter((name) => !name.includes('.'))
+    : [];
+  const founders = withData.length === 0 ? wanted : (readRecord(state.members, array(string())) ?? withData.toSorted());
+  if (founders.join() !== wanted.join()) {
+    const remedy = founders.length === wanted.length ? 'those `brain.members`' : `--members ${founders.length}`;
+    throw new OperatingError(
+      'MEMBERS_CHANGED',
+      `this cluster's store consists of ${founders.join(', ')}, and a local cluster's members can't change: ` +
+        `start it with ${remedy}, or create another cluster with --name`,
+    );
+  }
+  writeRecord(state.members, wanted);
+}

@@ -1,0 +1,113 @@
+/** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
+import { type ConfigMap, configMaps, leases, nodes } from '@flotilla/api';
+import { isNotFound } from '@flotilla/api-client';
+import { type Clock, markHandled, messageOf, sleep } from '@flotilla/base';
+import type { AdminClients } from '../../../cluster/src/manager/component.ts';
+import type { ClusterConfig } from '../config/cluster-config.ts';
+import { type Assembly, notReady, startTimeoutMs } from '../../../cluster/src/assembly/assemble.ts';
+import { type ReadObjects, nodeView, observeCluster } from '../../../cluster/src/observe/cluster-view.ts';
+
+export interface ReadinessOptions {
+  readonly assembly: Pick<Assembly, 'ready' | 'starting'>;
+  readonly admin: AdminClients;
+  readonly config: ClusterConfig;
+  /** A Lease that was renewed before this is from an earlier run. Milliseconds since the epoch. */
+  readonly startedAtMs: number;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** The path of the logs, for the message. */
+  readonly logs: string;
+  /** Called once the start has taken too long, and then every few seconds, with what is missing. */
+  readonly onLate: (problem: string) => void;
+}
+
+const [pollMs, latePollMs] = [50, 2_000];
+
+/** The ConfigMap of the first write. */
+const recordName = { namespace: 'kube-system', name: 'flotilla-up' } as const;
+
+/** Waits without a limit: what is missing may be refused by a webhook, which its owner can delete only while the cluster is up. */
+export async function untilReady(options: ReadinessOptions): Promise<void> {
+  const { assembly, clock, signal, logs, onLate } = options;
+  const deadlineMs = clock.monotonicMs() + startTimeoutMs;
+  const starting = new AbortController();
+  const started = assembly.ready().finally(() => starting.abort());
+  markHandled(started);
+  while (!signal.aborted) {
+    const missing = starting.signal.aborted
+      ? await started.then(() => whatIsMissing(options))
+      : `${assembly.starting.join(', ')} did not start`;
+    if (missing === undefined) return;
+    const isLate = clock.monotonicMs() > deadlineMs;
+    if (isLate) onLate(notReady(missing, logs));
+    await sleep(clock, isLate ? latePollMs : pollMs, starting.signal.aborted ? signal : starting.signal);
+  }
+}
+
+async function whatIsMissing(options: ReadinessOptions): Promise<string | undefined> {
+  const { admin, config, signal } = options;
+  const view = await observeCluster(admin, signal, {
+    objects: ownNodes(options),
+    elections: () => Promise.resolve([]),
+  });
+  if (!view.members.some(({ status }) => status === 'leader')) return 'the members have elected no leader';
+  if (!view.apiAnswers) return 'no API server answers';
+  const elections = [
+    ...(config.schedulers > 0 ? ['kube-scheduler'] : []),
+    ...(config.controllers > 0 ? ['kube-controller-manager'] : []),
+  ];
+  for (const election of elections) {
+    const why = await whyNotLed(options, election);
+    if (why !== undefined) return `${election} has no leader${why}`;
+  }
+  const waiting = config.kubelets.find(({ name }) => !view.nodes.some((node) => node.name === name && node.ready));
+  if (waiting) return `node ${waiting.name} is not ready`;
+  return firstWrite(options);
+}
+
+/** The cluster may have thousands of other nodes and pods, which are too many to poll. */
+function ownNodes({ admin, config }: ReadinessOptions): ReadObjects {
+  return async (signal) => {
+    const lists = await Promise.all(
+      config.kubelets.map(({ name }) =>
+        admin.api.resource(nodes).list({ fieldSelector: `metadata.name=${name}`, signal }),
+      ),
+    );
+    return { nodes: lists.flatMap(({ items }) => items.map(nodeView)), pods: [] };
+  };
+}
+
+/** @returns undefined when the election has a leader of this run; else a reason to append */
+async function whyNotLed(options: ReadinessOptions, name: string): Promise<string | undefined> {
+  const { admin, startedAtMs, signal } = options;
+  try {
+    const { spec } = await admin.api.resource(leases).get({ namespace: 'kube-system', name }, { signal });
+    const held = spec?.holderIdentity !== undefined && spec.holderIdentity !== '';
+    return held && Date.parse(spec.renewTime ?? '') >= startedAtMs ? undefined : '';
+  } catch (error) {
+    return isNotFound(error) ? '' : ` (${messageOf(error)})`;
+  }
+}
+
+/** Records the start as a ConfigMap. @returns why the write failed */
+async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Promise<string | undefined> {
+  const client = admin.api.resource(configMaps);
+  const data = { startedAt: new Date(startedAtMs).toISOString() };
+  try {
+    const present = await client.get(recordName, { signal }).catch((error: unknown) => {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    });
+    const record: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { ...recordName }, data };
+    if (present) await client.update(record, { signal });
+    else await client.create(record, { signal });
+    return undefined;
+  } catch (error) {
+    return isRefusedByAdmission(error) ? undefined : `the first write failed (${messageOf(error)})`;
+  }
+}
+
+/** A user's quota, policy or webhook says nothing about the cluster's health. */
+function isRefusedByAdmission(error: unknown): boolean {
+  return /webhook "|AdmissionPolicy|quota: /.test(messageOf(error));
+}

@@ -1,0 +1,107 @@
+/**
+ * Edits a kubeconfig of the user's. Other entries, unknown fields, comments, the file's mode and owner, and a link to it
+ * all stay. A file that can't be parsed is left alone.
+ */
+import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import { type Document, type YAMLMap, YAMLSeq, isMap, isSeq, parseDocument, visit } from 'yaml';
+import { kubeconfigNames } from '../state/context-name.ts';
+import { whileLocked } from '../state/records.ts';
+import { replaceFile } from '../../../cluster/src/state/state-directory.ts';
+
+const kinds = ['cluster', 'user', 'context'] as const;
+type EntryKind = (typeof kinds)[number];
+
+/** Creates the file if it is missing. @throws OperatingError `INVALID_KUBECONFIG`, `FILE_LOCKED` */
+export function editKubeconfig<T>(file: string, edit: (document: Document) => T): Promise<T> {
+  mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+  return whileLocked(file, () => {
+    const target = lstatSync(file, { throwIfNoEntry: false }) ? realpathSync(file) : file;
+    const source = existsSync(target) ? readFileSync(target, 'utf8') : '';
+    const isJson = source.trimStart().startsWith('{');
+    // The failsafe schema has no numbers, so a password such as 0123 is written back as it was.
+    const document: Document = parseDocument(source, isJson ? {} : { schema: 'failsafe', customTags: ['null'] });
+    document.contents ??= document.createNode({ apiVersion: 'v1', kind: 'Config' });
+    checkShape(document, file);
+    const print = (): string =>
+      isJson ? `${JSON.stringify(document, undefined, 2)}\n` : document.toString({ lineWidth: 0, indentSeq: false });
+    const before = print();
+    const result = edit(document);
+    if (print() !== before) save(target, print());
+    return result;
+  });
+}
+
+function checkShape(document: Document, file: string): void {
+  const hasList = (kind: EntryKind): boolean => isSeq(document.get(`${kind}s`) ?? new YAMLSeq());
+  const fits = isMap(document.contents) && (document.get('kind') ?? 'Config') === 'Config' && kinds.every(hasList);
+  const problem = document.errors[0]?.message.split(':\n')[0] ?? (fits ? undefined : 'not a kubeconfig');
+  if (problem !== undefined) throw new OperatingError('INVALID_KUBECONFIG', `${file} is unchanged: ${problem}`);
+}
+
+function save(file: string, content: string): void {
+  const old = statSync(file, { throwIfNoEntry: false });
+  replaceFile(file, content, { flush: true });
+  if (!old) return;
+  chmodSync(file, old.mode);
+  if (process.getuid?.() === 0) chownSync(file, old.uid, old.gid);
+}
+
+function listOf(document: Document, kind: EntryKind): YAMLSeq {
+  const list = document.get(`${kind}s`);
+  return isSeq(list) && list.items.length > 0 ? list : new YAMLSeq();
+}
+
+export function findEntry(document: Document, kind: EntryKind, name: string): YAMLMap | undefined {
+  return listOf(document, kind)
+    .items.filter((item) => isMap(item))
+    .find((entry) => entry.get('name') === name);
+}
+
+/** Other fields of the entry stay, such as the namespace of a context. */
+export function setEntry(
+  document: Document,
+  kind: EntryKind,
+  name: string,
+  fields: Readonly<Record<string, string>>,
+): void {
+  const [list, entry] = [listOf(document, kind), findEntry(document, kind, name)];
+  if (!entry) {
+    list.add(document.createNode({ name, [kind]: fields }));
+    document.set(`${kind}s`, list);
+    return;
+  }
+  for (const [field, value] of Object.entries(fields)) {
+    entry.setIn([kind, field], value);
+    // `kubectl config view --flatten` embeds files, and kubectl rejects an entry that has both forms.
+    entry.deleteIn([kind, `${field}-data`]);
+  }
+}
+
+/** Renames the entries of a local cluster, and all references to them. */
+export function renameEntries(document: Document, context: { readonly from: string; readonly to: string }): void {
+  const [from, to] = [Object.values(kubeconfigNames(context.from)), Object.values(kubeconfigNames(context.to))];
+  visit(document, {
+    Scalar(_, node) {
+      node.value = to[from.indexOf(String(node.value))] ?? node.value;
+    },
+  });
+}
+
+/** Removes the entries of a local cluster, also a context that the user has renamed. No other context becomes the current one. */
+export function removeEntries(document: Document, contextName: string): void {
+  const { clusterName, user } = kubeconfigNames(contextName);
+  const remove = (kind: EntryKind, isOurs: (entry: YAMLMap) => boolean): void => {
+    const list = listOf(document, kind);
+    list.items = list.items.filter((entry) => !(isMap(entry) && isOurs(entry)));
+    if (list.items.length === 0) list.flow = true;
+  };
+  const isOurContext = (entry: YAMLMap): boolean =>
+    entry.getIn(['context', 'cluster']) === clusterName && entry.getIn(['context', 'user']) === user;
+  const current = findEntry(document, 'context', String(document.get('current-context')));
+  if (current && isOurContext(current)) document.set('current-context', '');
+  remove('context', isOurContext);
+  remove('cluster', (entry) => entry.get('name') === clusterName);
+  remove('user', (entry) => entry.get('name') === user);
+}

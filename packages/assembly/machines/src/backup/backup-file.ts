@@ -1,0 +1,95 @@
+/** The content of a backup: a manifest, the cluster's keys under `pki/`, and a snapshot of the store. */
+import { createHash } from 'node:crypto';
+import { createReadStream, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { OperatingError, messageOf } from '@flotilla/base';
+import { snapshotStatus } from '@flotilla/brain';
+import * as v from 'valibot';
+import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import { clusterKeyFiles, writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
+import { type Archive, type Members, type Unpacking, readArchive } from './archive.ts';
+
+const format = 1;
+const manifestName = 'backup.json';
+export const snapshotName = 'snapshot.db';
+
+/** A restored cluster has a store of its own with a new CA, which refuses the servers from before. */
+const keyFiles = clusterKeyFiles.filter((name) => !/^(store|datastore)\b/.test(name));
+
+const manifestSchema = v.object({
+  takenAt: v.string(),
+  settings: v.object({ podCidr: v.string(), serviceCidr: v.string() }),
+  tlsSans: v.pipe(v.array(v.string()), v.readonly()),
+  /** Present if the snapshot was copied from an existing etcd, whose revisions it does not keep. */
+  datastoreRevision: v.optional(v.number()),
+  /** Present in a backup in a restic repository. */
+  schedule: v.optional(v.object({ interval: v.string(), keep: v.number() })),
+});
+
+export type BackupManifest = v.InferOutput<typeof manifestSchema>;
+
+/** A backup that has been decrypted and verified. */
+export interface OpenedBackup extends BackupManifest {
+  readonly id: string;
+  readonly directory: string;
+  readonly revision: number;
+}
+
+/** Writes the manifest, and returns all files of a backup. @param directory a private one that has the snapshot */
+export function gatherMembers(state: StateDirectory, manifest: BackupManifest, directory: string): Members {
+  writeFileSync(join(directory, manifestName), `${JSON.stringify({ format, ...manifest }, undefined, 2)}\n`);
+  const own = [manifestName, snapshotName].map((name) => [name, join(directory, name)] as const);
+  const keys = keyFiles.map((name) => [`pki/${name}`, join(state.pki, name)] as const);
+  return new Map([...own, ...keys.filter(([, path]) => existsSync(path))]);
+}
+
+/** A backup file, or a backup in a repository. */
+interface BackupSource {
+  readonly id: string;
+  /** Names it in messages. */
+  readonly title: string;
+  unpack(unpacking: Unpacking): Promise<void>;
+}
+
+/** @throws OperatingError `WRONG_PASSPHRASE`, and what `openBackup` throws */
+export async function openBackupFile(archive: Archive, directory: string): Promise<OpenedBackup> {
+  const unpack = (unpacking: Unpacking): Promise<void> => readArchive(archive, unpacking);
+  return await openBackup({ id: await backupId(archive.file), title: archive.file, unpack }, directory);
+}
+
+/** @throws OperatingError `BACKUP_DAMAGED`, `BACKUP_TOO_NEW`, `SNAPSHOT_DAMAGED` */
+export async function openBackup(source: BackupSource, directory: string): Promise<OpenedBackup> {
+  const { id, title } = source;
+  await source.unpack({ directory, names: [manifestName, snapshotName, ...keyFiles.map((name) => `pki/${name}`)] });
+  const missing = [manifestName, snapshotName, 'pki/ca.key'].find((name) => !existsSync(join(directory, name)));
+  if (missing !== undefined)
+    throw new OperatingError('BACKUP_DAMAGED', `${title} is not a backup of Flotilla: it has no ${missing}`);
+  const text = readFileSync(join(directory, manifestName), 'utf8');
+  const json = v.pipe(v.string(), v.parseJson());
+  if (v.safeParse(v.pipe(json, v.object({ format: v.pipe(v.number(), v.gtValue(format)) })), text).success) {
+    throw new OperatingError(
+      'BACKUP_TOO_NEW',
+      `${title} was written by a newer Flotilla: restore it with that version`,
+    );
+  }
+  const manifest = v.safeParse(v.pipe(json, manifestSchema), text);
+  if (!manifest.success) throw new OperatingError('BACKUP_DAMAGED', `${title} has an invalid ${manifestName}`);
+  const { revision } = await snapshotStatus(join(directory, snapshotName));
+  return { ...manifest.output, id, directory, revision };
+}
+
+export async function installKeys({ directory }: OpenedBackup, state: StateDirectory): Promise<void> {
+  for (const name of keyFiles) {
+    const file = join(directory, 'pki', name);
+    if (existsSync(file)) await writeKeyFile(join(state.pki, name), readFileSync(file, 'utf8'));
+  }
+}
+
+/** Identifies a backup without its passphrase: the first bytes hold a random salt. @throws OperatingError `BACKUP_DAMAGED` */
+export async function backupId(file: string): Promise<string> {
+  const start = await buffer(createReadStream(file, { end: 1023 })).catch((cause: unknown) => {
+    throw new OperatingError('BACKUP_DAMAGED', `${file} can't be read: ${messageOf(cause)}`, { cause });
+  });
+  return createHash('sha256').update(start).digest('hex');
+}

@@ -1,0 +1,56 @@
+/** Gathers the store and the cluster's keys on a server, for a backup file or a repository. */
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { assert } from '@flotilla/base';
+import type { EtcdClient } from '@flotilla/etcd-client';
+import { removeTree } from '@flotilla/linux';
+import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import type { Members } from './archive.ts';
+import { type BackupManifest, gatherMembers, snapshotName } from './backup-file.ts';
+import { snapshotOfDatastore } from './new-store.ts';
+import { saveSnapshot } from './snapshots.ts';
+
+/** A server's connection to the store. */
+export interface ServerStore {
+  /** Its first endpoint is the server's own member, unless the store is a datastore. */
+  readonly etcd: EtcdClient;
+  /** True for an existing etcd. */
+  readonly isDatastore: boolean;
+}
+
+interface SnapshotContext extends ServerStore {
+  readonly state: StateDirectory;
+  readonly signal: AbortSignal;
+  readonly report: (text: string) => void;
+}
+
+/** Runs `use` with a private directory for a backup's plain content, and removes it. */
+export async function withScratch<T>(directory: string, use: (directory: string) => Promise<T>): Promise<T> {
+  await removeTree(directory);
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  try {
+    return await use(directory);
+  } finally {
+    await removeTree(directory);
+  }
+}
+
+/** Saves a snapshot of the store in a private directory. @returns it with the manifest and the cluster's keys */
+export async function snapshotCluster(
+  { etcd, isDatastore, state, signal, report }: SnapshotContext,
+  directory: string,
+  details: Pick<BackupManifest, 'takenAt' | 'schedule'>,
+): Promise<Members> {
+  const record = readMachineRecord(state);
+  assert(record !== undefined, 'a server has a record');
+  const revision = await (isDatastore ? snapshotOfDatastore : saveSnapshot)(
+    etcd,
+    join(directory, snapshotName),
+    signal,
+  );
+  report(`took a snapshot of revision ${revision}; encrypting it with the cluster's keys`);
+  const { settings, tlsSans } = record;
+  const datastoreRevision = isDatastore ? revision : undefined;
+  return gatherMembers(state, { ...details, settings, tlsSans, datastoreRevision }, directory);
+}

@@ -1,0 +1,126 @@
+/**
+ * Runs the backup hooks of pods. A post-backup hook is recorded in the store before any pre-backup hook starts, and stays
+ * there until it has run or its pod is gone. So it runs at least once, whatever happens to the server in between.
+ */
+import { type Pod, isFinished, isReady, nodes, pods } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
+import { execInPod } from '../../../../cluster/src/pod-exec.ts';
+import { type PodHook, parseHook } from '../schedule/hooks.ts';
+import type { BackupLock } from '../schedule/lock.ts';
+import { readRecords } from '../schedule/records.ts';
+import type { BackupSession } from './session.ts';
+
+type HookContext = BackupSession & { readonly lock: BackupLock };
+
+const keptOutputCharacters = 500;
+
+const describeHook = ({ phase, pod }: PodHook): string =>
+  `the ${phase}-backup hook of pod ${pod.namespace}/${pod.name}`;
+
+/**
+ * Runs the pods' pre-backup hooks, then `work`, and in any case their post-backup hooks.
+ * @param onPostFailure receives a sentence for each post-backup hook that failed
+ * @throws OperatingError `HOOK_FAILED` for a pre-backup hook, `INVALID_ANNOTATION`, and what `work` throws
+ */
+export async function withHooks<T>(
+  context: HookContext,
+  { users, onPostFailure }: { readonly users: readonly Pod[]; readonly onPostFailure: (text: string) => void },
+  work: () => Promise<T>,
+): Promise<T> {
+  const [pre = [], post = []] = (['pre', 'post'] as const).map((phase) =>
+    users.flatMap((pod) => parseHook(pod, phase) ?? []),
+  );
+  const isOwn = (hook: PodHook): boolean => post.some(({ pod }) => pod.uid === hook.pod.uid);
+  if (post.length > 0) {
+    const { owedHooks } = await readRecords(context.etcd, context);
+    await context.lock.write('owedHooks', [...owedHooks.filter((hook) => !isOwn(hook)), ...post]);
+  }
+  try {
+    for (const hook of pre) {
+      await runHook(context, hook).catch((error: unknown) => {
+        if (hook.onError === 'Fail' || context.signal.aborted) throw error;
+        context.report(`${messageOf(error)}; going on, as its on-error annotation says`);
+      });
+    }
+    return await work();
+  } finally {
+    if (post.length > 0) {
+      for (const failure of await runOwedHooks(context, isOwn)) onPostFailure(failure);
+      for (const hook of (await readRecords(context.etcd, context)).owedHooks.filter(isOwn))
+        onPostFailure(`${describeHook(hook)} could not be started`);
+    }
+  }
+}
+
+/**
+ * Runs the recorded post-backup hooks, also after an interrupt. One whose container can't be reached stays recorded. After
+ * the loss of the lock none runs here, because it could disturb the backup of the next holder.
+ * @returns a sentence for each hook that ran and failed
+ */
+export async function runOwedHooks(
+  session: HookContext,
+  isChosen: (hook: PodHook) => boolean = () => true,
+): Promise<readonly string[]> {
+  const context = { ...session, signal: session.lock.lost };
+  let { owedHooks } = await readRecords(context.etcd, context);
+  const failures: string[] = [];
+  for (const hook of owedHooks.filter(isChosen)) {
+    try {
+      if (await isPodAlive(context, hook)) await runHook(context, hook);
+    } catch (error) {
+      context.signal.throwIfAborted();
+      const hasRun = codeOf(error) === 'HOOK_FAILED';
+      if (hasRun && hook.onError === 'Fail') failures.push(messageOf(error));
+      else
+        context.report(
+          `${messageOf(error)}; ${hasRun ? 'going on, as its on-error annotation says' : 'it will be tried again'}`,
+        );
+      if (!hasRun) continue;
+    }
+    owedHooks = owedHooks.filter((one) => one !== hook);
+    await context.lock.write('owedHooks', owedHooks);
+  }
+  return failures;
+}
+
+/** @throws OperatingError `HOOK_NOT_STARTED` if the pod's node is not Ready, so that nobody waits for a connection to it */
+async function isPodAlive({ api, signal }: HookContext, hook: PodHook): Promise<boolean> {
+  const pod = await unlessNotFound(api.resource(pods).get(hook.pod, { signal }));
+  if (pod?.metadata.uid !== hook.pod.uid || isFinished(pod)) return false;
+  const name = pod.spec.nodeName ?? '';
+  if (isReady(await unlessNotFound(api.resource(nodes).get({ name }, { signal })))) return true;
+  throw new OperatingError('HOOK_NOT_STARTED', `${describeHook(hook)} could not be started: node ${name} is not Ready`);
+}
+
+/**
+ * The hook's output goes only to the progress report. An error's message reaches `flotilla status`, which workers can read.
+ * @throws OperatingError `HOOK_FAILED`, or `HOOK_NOT_STARTED` if it is unknown whether the command ran
+ */
+async function runHook({ apiAccess, signal, report }: HookContext, hook: PodHook): Promise<void> {
+  const { pod, container, command, timeoutMs } = hook;
+  const timeout = timeoutSignal(timeoutMs);
+  const seen = { output: '', hasStarted: false };
+  const failed = (code: string, how: string): OperatingError => {
+    if (seen.output.trim() !== '') report(`${describeHook(hook)} printed: ${JSON.stringify(seen.output.trim())}`);
+    return new OperatingError(code, `${describeHook(hook)} ${how}`);
+  };
+  report(`running ${describeHook(hook)}`);
+  const exitCode = await execInPod(apiAccess, {
+    namespace: pod.namespace,
+    pod: pod.name,
+    container,
+    command,
+    onStart: () => (seen.hasStarted = true),
+    onOutput: (bytes) => (seen.output = (seen.output + bytes.toString()).slice(-keptOutputCharacters)),
+    signal: AbortSignal.any([signal, timeout]),
+  }).catch((error: unknown) => {
+    if (timeout.aborted && seen.hasStarted)
+      throw failed('HOOK_FAILED', `did not end within its timeout of ${timeoutMs / 1000} s`);
+    throw failed(
+      codeOf(error) === 'EXEC_FAILED' ? 'HOOK_FAILED' : 'HOOK_NOT_STARTED',
+      `could not be run: ${messageOf(error)}`,
+    );
+  });
+  if (exitCode !== 0) throw failed('HOOK_FAILED', `exited with code ${exitCode}`);
+}

@@ -1,0 +1,91 @@
+/**
+ * Starts scheduled backups, and cleans up after one whose server has died. It runs on every server, and the backup lock
+ * picks one of them. Without a schedule it only holds one watch on the store, and loads nothing else.
+ */
+import { createTaskGroup, messageOf, sleep, timeoutSignal } from '@flotilla/base';
+import type { EtcdClient } from '@flotilla/etcd-client';
+import { type BackupRecords, allRecords, readRecords } from '../backup/schedule/records.ts';
+import { msUntilDue, needsCleanup } from '../backup/schedule/timing.ts';
+import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
+import { type Component, provided } from '../../../cluster/src/manager/component.ts';
+
+export interface BackupScheduleOptions {
+  readonly nodeName: string;
+  readonly stateDirectory: string;
+  /** True if the cluster is stored in an existing etcd. */
+  readonly isDatastore: boolean;
+}
+
+/** The pause after a failure, and between two attempts to reach a pod for its post-backup hook. */
+const retryMs = 10_000;
+/** A wait for the next backup is cut into pieces of this length, because the wall clock may jump. */
+const longestWaitMs = 600_000;
+
+export const backupSchedule: Component<BackupScheduleOptions> = {
+  start({ nodeName: server, stateDirectory, isDatastore }, context) {
+    const admin = provided(context.shared.admin, "the administrator's client");
+    const { clock, env } = context;
+    const [logger, state, group] = [context.logger(), stateDirectoryAt(stateDirectory), createTaskGroup()];
+    const { signal } = group;
+    /** The start of the last run, and the monotonic time at which this server saw it happen. */
+    let seen: { readonly startedMs: number | undefined; readonly atMs?: number } | undefined;
+
+    function dueInMs(records: BackupRecords): number {
+      const startedMs = records.history.lastRun?.startedMs;
+      if (!seen || startedMs === undefined) seen = { startedMs };
+      else if (seen.startedMs !== startedMs) seen = { startedMs, atMs: clock.monotonicMs() };
+      const sinceLastRunMs = seen.atMs === undefined ? undefined : clock.monotonicMs() - seen.atMs;
+      return msUntilDue(records, { server, nowMs: clock.wallMs(), sinceLastRunMs });
+    }
+
+    async function step(): Promise<void> {
+      const records = await readRecords(admin.etcd, { state, signal });
+      const waitMs = dueInMs(records);
+      if (records.lockHolder !== undefined || (waitMs > 0 && !needsCleanup(records))) {
+        const isIdle = records.lockHolder !== undefined || waitMs === Infinity;
+        return await awaitChange(
+          admin.etcd,
+          records,
+          isIdle ? [signal] : [signal, timeoutSignal(Math.min(waitMs, longestWaitMs))],
+        );
+      }
+      // Until `restore` has completed the record, the schedule is still that of the old cluster.
+      if (readMachineRecord(state)?.isComplete === true) {
+        const [{ runScheduledWork }, { withApiClient }] = await Promise.all([
+          import('../backup/run/run.ts'),
+          import('../backup/run/session.ts'),
+        ]);
+        const report = (progress: string): void => logger.info('scheduled backup', { progress });
+        await withApiClient({ state, clock, env, signal, report, server, etcd: admin.etcd, isDatastore }, (session) =>
+          runScheduledWork(session, (present) => dueInMs(present) === 0),
+        );
+      }
+      await sleep(clock, retryMs, signal);
+    }
+
+    group.run('backup schedule', async () => {
+      let failure: string | undefined;
+      while (!signal.aborted) {
+        const reason = await step().then(() => undefined, messageOf);
+        if (reason !== undefined && reason !== failure && !signal.aborted)
+          logger.warn('failed to follow the backup schedule', { reason });
+        failure = reason;
+        if (reason !== undefined) await sleep(clock, retryMs, signal);
+      }
+    });
+    return Promise.resolve(group);
+  },
+};
+
+/** Resolves when a record has changed, or when one of the signals is aborted. */
+async function awaitChange(etcd: EtcdClient, { revision }: BackupRecords, signals: AbortSignal[]): Promise<void> {
+  const signal = AbortSignal.any(signals);
+  try {
+    for await (const { type } of etcd.watch({ ...allRecords, startRevision: revision + 1, signal })) {
+      if (type === 'events') return;
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}

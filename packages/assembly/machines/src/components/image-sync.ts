@@ -1,0 +1,100 @@
+/**
+ * Keeps a copy of every shared image on this server, so that an image outlives the server on which it was loaded.
+ *
+ * A copy is deleted only after this process has seen its image being taken off the list. That the list lacks an image is not enough:
+ * the store may have been restored to a time before the image was loaded.
+ */
+import { existsSync } from 'node:fs';
+import { type ConfigMap, configMaps } from '@flotilla/api';
+import { createInformer, revisionOf } from '@flotilla/api-client';
+import { type Clock, createBackoff, createTaskGroup, messageOf, sleep, systemRandomness } from '@flotilla/base';
+import { type SharedImage, parseSharedImages, sharedImagesMap, storedImageName } from '@flotilla/oci/shared-images';
+import { type Component, adminApi } from '../../../cluster/src/manager/component.ts';
+import { type ImageServerFiles, readImageServers } from '../../../cluster/src/components/node/image-servers.ts';
+
+export interface ImageSyncOptions extends ImageServerFiles {
+  /** The image store that this server's API server serves. */
+  readonly directory: string;
+}
+
+const intervalMs = 600_000;
+/** `flotilla image load` stores an image before it lists it, so one that was just loaded again is kept for this long. */
+const unlistedMs = 600_000;
+
+export const imageSync: Component<ImageSyncOptions> = {
+  start(options, context) {
+    const [logger, clock] = [context.logger(), context.clock];
+    const { namespace, name } = sharedImagesMap;
+    const selection = { namespace, fieldSelector: `metadata.name=${name}` };
+    const informer = createInformer(adminApi(context), configMaps, { ...selection, clock, logger });
+    let changed = new AbortController();
+    const wake = (): void => changed.abort();
+    const withdrawn = new Set<string>();
+    const updated = (old: ConfigMap, current: ConfigMap): void => {
+      for (const digest of findWithdrawnDigests(old, current)) withdrawn.add(digest);
+      wake();
+    };
+    informer.onChange({ added: wake, updated, deleted: wake });
+    const group = createTaskGroup();
+    informer.start(group);
+    group.run('image sync', async (signal) => {
+      const retry = createBackoff({ initialMs: 1_000, maxMs: 60_000 }, systemRandomness);
+      await informer.waitForSync(signal);
+      while (!signal.aborted) {
+        changed = new AbortController();
+        const listed = parseSharedImages(informer.list()[0]?.data);
+        const failures = await syncImages({ listed, withdrawn }, { ...options, clock, signal }).catch(
+          (error: unknown) => [messageOf(error)],
+        );
+        if (signal.aborted) return;
+        for (const reason of failures) logger.warn('failed to copy a shared image', { reason });
+        if (failures.length === 0) retry.reset();
+        await sleep(
+          clock,
+          failures.length === 0 ? intervalMs : retry.nextMs(),
+          AbortSignal.any([signal, changed.signal]),
+        );
+      }
+    });
+    return Promise.resolve({ close: () => group.close() });
+  },
+};
+
+/** Returns the digests that a change has taken off the list. A list that has gone back in time, or is another object, withdraws none. */
+export function findWithdrawnDigests(old: ConfigMap, current: ConfigMap): readonly string[] {
+  const revision = ({ metadata }: ConfigMap): number => revisionOf(metadata.resourceVersion);
+  if (current.metadata.uid !== old.metadata.uid || revision(current) < revision(old)) return [];
+  const digests = ({ data }: ConfigMap): readonly string[] => parseSharedImages(data).map(({ digest }) => digest);
+  const remaining = new Set(digests(current));
+  return digests(old).filter((digest) => !remaining.has(digest));
+}
+
+/** Copies the listed images, and deletes those with a withdrawn digest. @returns a message for each image that is still missing */
+export async function syncImages(
+  { listed, withdrawn }: { readonly listed: readonly SharedImage[]; readonly withdrawn: ReadonlySet<string> },
+  { directory, clock, signal, ...files }: ImageSyncOptions & { readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<readonly string[]> {
+  if (listed.length === 0 && !existsSync(directory)) return [];
+  const library = (await import('@flotilla/oci')).openImageLibrary({ directory, clock });
+  const { store } = library;
+  const failures: string[] = [];
+  try {
+    for (const { name, digest } of listed) {
+      const stored = storedImageName(digest);
+      if (library.find(stored)) continue;
+      const shared = { digest, servers: await readImageServers(files) };
+      await library
+        .pull(stored, { shared, signal })
+        .catch((error: unknown) => failures.push(`${name}: ${messageOf(error)}`));
+    }
+    const digests = new Set(listed.map(({ digest }) => digest));
+    for (const { name, manifest, createdAtMs } of store.list()) {
+      const isUnwanted = withdrawn.has(manifest) && !digests.has(manifest);
+      if (isUnwanted && clock.wallMs() - createdAtMs > unlistedMs) store.forget(name);
+    }
+    await store.sweep();
+    return failures;
+  } finally {
+    await library.close();
+  }
+}

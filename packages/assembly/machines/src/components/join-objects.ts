@@ -1,0 +1,57 @@
+/** Keeps the objects that let machines join. It runs on every server; all of them write the same. */
+import { setMaxListeners } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { configMaps } from '@flotilla/api';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { allEnded, createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { clusterInfo, readClusterInfo } from '../trust/cluster-info.ts';
+import { type JoinSettings, joinObjects as wantedObjects } from '../trust/objects.ts';
+import { apiServers } from '../trust/tokens.ts';
+import { type Component, adminApi } from '../../../cluster/src/manager/component.ts';
+import { ensure } from '../../../cluster/src/objects/ensure-object.ts';
+
+export interface JoinObjectsOptions extends JoinSettings {
+  /** `host:port` of this machine's API server. */
+  readonly address: string;
+  /** Path of the cluster's CA certificate. */
+  readonly authorityFile: string;
+}
+
+const intervalMs = 30_000;
+const retryMs = 500;
+
+export const joinObjects: Component<JoinObjectsOptions> = {
+  start(options, context) {
+    const [api, logger] = [adminApi(context), context.logger()];
+    const group = createTaskGroup();
+    // All objects are read at once.
+    setMaxListeners(0, group.signal);
+    group.run('join objects', async (signal) => {
+      for (let failures = 0; !signal.aborted;) {
+        try {
+          await reconcile(api, options, signal);
+          failures = 0;
+        } catch (error) {
+          failures += 1;
+          if (!signal.aborted) logger.warn('failed to reconcile the objects for joining', { reason: messageOf(error) });
+        }
+        await sleep(context.clock, failures === 0 ? intervalMs : Math.min(failures * retryMs, intervalMs), signal);
+      }
+    });
+    return Promise.resolve({ close: () => group.close() });
+  },
+};
+
+async function reconcile(api: ApiClient, options: JoinObjectsOptions, signal: AbortSignal): Promise<void> {
+  const authority = await readFile(options.authorityFile, 'utf8');
+  const objects = wantedObjects(options, { server: await publishedServer(api, options, signal), authority });
+  await allEnded(objects.slice(0, -1).map((wanted) => ensure(api, wanted, signal)));
+  for (const last of objects.slice(-1)) await ensure(api, last, signal);
+}
+
+/** `cluster-info` has room for one API server. The present one stays as long as it is up. */
+async function publishedServer(api: ApiClient, { address }: JoinObjectsOptions, signal: AbortSignal): Promise<string> {
+  const present = readClusterInfo((await unlessNotFound(api.resource(configMaps).get(clusterInfo, { signal }))) ?? {});
+  const servers = ((await apiServers(api)) ?? []).map((one) => `https://${one}`);
+  return servers.find((server) => server === present?.server) ?? `https://${address}`;
+}

@@ -1,0 +1,63 @@
+/**
+ * Looks after a host's own member: tells the store its peer URL when the address has changed, and gets it promoted when
+ * there are enough learners. It ends once the member is a voter at the right URL, so it costs a voter nothing.
+ */
+import { createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import {
+  type OwnMember,
+  type StoreAdmin,
+  learnersDue,
+  listMembers,
+  markCandidate,
+  promoteLearners,
+} from '../membership/members.ts';
+import type { StoreTlsFiles } from '../../../cluster/src/spec.ts';
+import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
+import { type Component, provided } from '../../../cluster/src/manager/component.ts';
+
+export interface MemberUpkeepOptions extends OwnMember {
+  readonly stateDirectory: string;
+  readonly tls: StoreTlsFiles | undefined;
+}
+
+const periodMs = 1_000;
+
+export const memberUpkeep: Component<MemberUpkeepOptions> = {
+  start({ name, peerUrl, stateDirectory, tls }, context) {
+    const { clock, shared } = context;
+    const { etcd } = provided(shared.admin, "the administrator's client");
+    const [logger, state, group] = [context.logger(), stateDirectoryAt(stateDirectory), createTaskGroup()];
+    const store: StoreAdmin = { etcd, tls, clock, signal: group.signal };
+    let isCandidate = false;
+
+    /** @returns true if nothing is left to do */
+    async function reconcile(): Promise<boolean> {
+      const members = await listMembers(store);
+      const own = members.find((member) => member.name === name);
+      if (!own) return false;
+      if (own.peerUrls.join() !== peerUrl) {
+        await etcd.cluster.memberUpdate({ id: own.id, peerUrls: [peerUrl] }, { signal: group.signal });
+        logger.info("updated this member's peer URL", { from: own.peerUrls.join(), to: peerUrl });
+      }
+      if (!own.isLearner) return true;
+      if (!isCandidate && readMachineRecord(state)?.isComplete !== true) return false;
+      if (!isCandidate) await markCandidate(store, own);
+      isCandidate = true;
+      if ((await learnersDue(store, members)).length > 0) await promoteLearners(store);
+      return false;
+    }
+
+    group.run('member upkeep', async (signal) => {
+      while (!signal.aborted) {
+        try {
+          if (await reconcile()) return;
+        } catch (error) {
+          if (!signal.aborted) logger.warn("failed to reconcile this server's member", { reason: messageOf(error) });
+        }
+        await sleep(clock, periodMs, signal);
+      }
+    });
+    return Promise.resolve(group);
+  },
+};

@@ -1,0 +1,75 @@
+/** Provides the node's kubeconfig, which all components of the agent share. A server gets its node's certificate itself. */
+import { X509Certificate } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, relative } from 'node:path';
+import { sleep } from '@flotilla/base';
+import { kubeconfigOf } from '@flotilla/base/kubeconfig';
+import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
+import { type StateDirectory, replaceFile, stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
+import { enrollNode } from '../trust/enrollment.ts';
+import type { Component } from '../../../cluster/src/manager/component.ts';
+import { apiServerName, openApiProbe } from '../clients/api-probe.ts';
+
+export interface NodeCredentialOptions {
+  readonly nodeName: string;
+  readonly stateDirectory: string;
+  readonly kubeconfig: string;
+  /** The URL of the API load balancer. */
+  readonly server: string;
+  /** `host:port` of this machine's API server, if it has one. */
+  readonly own: string | undefined;
+}
+
+const probeMs = 200;
+
+export const nodeCredential: Component<NodeCredentialOptions> = {
+  async start({ nodeName, stateDirectory, kubeconfig, server, own }, { clock }) {
+    const state = stateDirectoryAt(stateDirectory);
+    const authorityFile = certificateFiles(state.pki, 'ca').certificate;
+    const authority = readFileSync(authorityFile, 'utf8');
+    const file = nodeCertificateFile(state, nodeName);
+    if (own !== undefined && !isValid(file, clock.wallMs())) {
+      const probe = openApiProbe(state, 5_000);
+      while (!(await probe.isReady(own))) await sleep(clock, probeMs);
+      probe.close();
+      const { signal } = new AbortController();
+      await enrollNode({
+        server: `https://${own}`,
+        authority,
+        credential: adminCredential(state),
+        nodeName,
+        state,
+        signal,
+      });
+    }
+    // The kubelet replaces this file when it rotates its certificate.
+    const pair = relative(dirname(kubeconfig), file);
+    const content = kubeconfigOf({
+      clusterName: 'default',
+      server,
+      authority,
+      tlsServerName: apiServerName,
+      user: `system:node:${nodeName}`,
+      credential: { 'client-certificate': pair, 'client-key': pair },
+    });
+    replaceFile(kubeconfig, `${JSON.stringify(content, undefined, 2)}\n`);
+    return {};
+  },
+};
+
+function isValid(file: string, nowMs: number): boolean {
+  if (!existsSync(file)) return false;
+  const { validFrom, validTo } = new X509Certificate(readFileSync(file));
+  return Date.parse(validFrom) <= nowMs && nowMs < Date.parse(validTo);
+}
+
+/** It has the key too. */
+export function nodeCertificateFile(state: StateDirectory, nodeName: string): string {
+  return `${state.node(nodeName)}/pki/kubelet-client-current.pem`;
+}
+
+/** The administrator's certificate and key on a server, as PEM. */
+export function adminCredential({ pki }: StateDirectory): { readonly cert: string; readonly key: string } {
+  const { certificate, key } = certificateFiles(pki, 'admin');
+  return { cert: readFileSync(certificate, 'utf8'), key: readFileSync(key, 'utf8') };
+}

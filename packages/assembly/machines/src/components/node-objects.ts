@@ -1,0 +1,91 @@
+/** Keeps the default StorageClass, the allow list for `externalIPs` and the objects of `node/objects.ts`. It runs on every server; all of them write the same. */
+import {
+  endpointSlices,
+  ingressClasses,
+  ingresses,
+  internalAddressOf,
+  isAddonEnabled,
+  nodes,
+  services,
+} from '@flotilla/api';
+import { createInformer, createWorkQueue, runWorkers, unlessNotFound } from '@flotilla/api-client';
+import { allEnded, createTaskGroup, endAll } from '@flotilla/base';
+import { ownIngresses } from '@flotilla/ingress';
+import { placeOnly } from '@flotilla/network';
+import { dnsObjects, ingressLoadBalancer, ingressObjects } from './data-plane-objects.ts';
+import { ingressService } from '../requirements.ts';
+import { addonInformer } from '../../../cluster/src/components/addon-watch.ts';
+import { type Component, adminApi } from '../../../cluster/src/manager/component.ts';
+import { ensure } from '../../../cluster/src/objects/ensure-object.ts';
+import { defaultStorageClass } from '../../../local-cluster/src/components/default-objects.ts';
+import { ensureExternalIpList } from './external-ip-list.ts';
+
+export interface NodeObjectsOptions {
+  /** ClusterIP of the Service `kube-dns`. */
+  readonly dnsAddress: string;
+}
+
+/** Objects that somebody has deleted or edited are back after this long. */
+const resyncMs = 60_000;
+
+export const nodeObjects: Component<NodeObjectsOptions> = {
+  start({ dnsAddress }, context) {
+    const [api, logger, clock] = [adminApi(context), context.logger(), context.clock];
+    const common = { clock, logger };
+    const informers = {
+      nodes: createInformer(api, nodes, { ...common, transform: placeOnly }),
+      apiServers: createInformer(api, endpointSlices, {
+        ...common,
+        namespace: 'default',
+        fieldSelector: 'metadata.name=kubernetes',
+      }),
+      ingresses: createInformer(api, ingresses, common),
+      classes: createInformer(api, ingressClasses, common),
+      addons: addonInformer(api, common),
+    };
+    const isEnabled = (name: string): boolean => isAddonEnabled({ name }, informers.addons.list()[0]);
+
+    const reconcile = async (key: string, signal: AbortSignal) => {
+      if (key === 'external IPs') {
+        await ensureExternalIpList(api, logger, signal);
+        return { requeueAfterMs: resyncMs };
+      }
+      const addresses = informers.apiServers
+        .list()
+        .flatMap(({ endpoints }) => endpoints.flatMap((one) => one.addresses));
+      const servers = informers.nodes
+        .list()
+        .filter((node) => addresses.includes(internalAddressOf(node) ?? ''))
+        .sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
+      // Without an Ingress, ports 80 and 443 are free for the users' own LoadBalancers.
+      const hasIngress =
+        isEnabled('ingress') && ownIngresses(informers.ingresses.list(), informers.classes.list()).length > 0;
+      const wanted =
+        key === 'classes'
+          ? [...(isEnabled('storage') ? [defaultStorageClass] : []), ...(isEnabled('ingress') ? ingressObjects : [])]
+          : [...dnsObjects(dnsAddress, servers), ...(hasIngress ? ingressLoadBalancer(servers) : [])];
+      await allEnded(wanted.map((one) => ensure(api, one, signal)));
+      if (key === 'services' && !hasIngress) {
+        await unlessNotFound(api.resource(services).delete(ingressService, {}, { signal }));
+        await unlessNotFound(api.resource(endpointSlices).delete(ingressService, {}, { signal }));
+      }
+      return { requeueAfterMs: resyncMs };
+    };
+
+    const group = createTaskGroup();
+    const queue = createWorkQueue({ clock });
+    const enqueue = (): void => queue.add('services');
+    for (const informer of Object.values(informers)) {
+      informer.onChange({ added: enqueue, updated: enqueue, deleted: enqueue });
+      informer.start(group);
+    }
+    const enqueueClasses = (): void => queue.add('classes');
+    informers.addons.onChange({ added: enqueueClasses, updated: enqueueClasses, deleted: enqueueClasses });
+    group.run('node objects', async (signal) => {
+      await Promise.all(Object.values(informers).map((informer) => informer.waitForSync(signal)));
+      for (const key of ['classes', 'services', 'external IPs']) queue.add(key);
+      await runWorkers(queue, { workers: 1, reconcile, signal, logger });
+    });
+    return Promise.resolve({ close: () => endAll([() => queue.close(), () => group.close()]) });
+  },
+};

@@ -1,0 +1,49 @@
+/** Notes on a host's Node when its first certificate expires, and when it took its last snapshot. */
+import { X509Certificate } from 'node:crypto';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { nodes } from '@flotilla/api';
+import { listSnapshots } from '../backup/snapshot-files.ts';
+import { type StateDirectory, stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
+import { startWithClient } from '../../../cluster/src/components/api-client.ts';
+import type { Component } from '../../../cluster/src/manager/component.ts';
+import { periodically } from './periodically.ts';
+import { nodeReport } from './reports.ts';
+
+export interface NodeReportOptions {
+  readonly nodeName: string;
+  readonly kubeconfig: string;
+  readonly stateDirectory: string;
+}
+
+const periodMs = 30_000;
+
+export const nodeReporter: Component<NodeReportOptions> = {
+  start({ nodeName: name, kubeconfig, stateDirectory }, context) {
+    const [logger, clock, state] = [context.logger(), context.clock, stateDirectoryAt(stateDirectory)];
+    return startWithClient({ kubeconfig, transport: 'grpc', fieldManager: 'flotilla-report' }, (client) =>
+      periodically(
+        { task: "publish this machine's status", periodMs, firstMs: 3_000, clock, logger },
+        async (signal) => {
+          const annotations = {
+            [nodeReport.certificatesExpire]: timeOrNull(firstExpiryMs(state, name)),
+            [nodeReport.lastSnapshot]: timeOrNull(listSnapshots(state.snapshots).at(-1)?.takenMs),
+          };
+          const patch = { type: 'application/merge-patch+json', body: { metadata: { annotations } } } as const;
+          await client.resource(nodes).patch({ name }, patch, { signal });
+        },
+      ),
+    );
+  },
+};
+
+const timeOrNull = (ms: number | undefined): string | null => (ms === undefined ? null : new Date(ms).toISOString());
+
+function firstExpiryMs(state: StateDirectory, nodeName: string): number {
+  const files = [state.pki, state.storePki, join(state.node(nodeName), 'pki')].flatMap((directory) =>
+    (existsSync(directory) ? readdirSync(directory) : [])
+      .filter((name) => /(\.crt|-current\.pem)$/.test(name))
+      .map((name) => join(directory, name)),
+  );
+  return Math.min(...files.map((file) => Date.parse(new X509Certificate(readFileSync(file)).validTo)));
+}

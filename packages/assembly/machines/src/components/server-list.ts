@@ -1,0 +1,36 @@
+/** Follows the endpoints of the Service `default/kubernetes`, and keeps them on disk for the host's API load balancer. */
+import { endpointSlices } from '@flotilla/api';
+import { createInformer } from '@flotilla/api-client';
+import { createTaskGroup, messageOf } from '@flotilla/base';
+import { rememberApiServers } from '../../../cluster/src/state/api-servers.ts';
+import { startWithClient } from '../../../cluster/src/components/api-client.ts';
+import type { Component } from '../../../cluster/src/manager/component.ts';
+
+export interface ServerListOptions {
+  readonly kubeconfig: string;
+  readonly serversFile: string;
+}
+
+export const serverList: Component<ServerListOptions> = {
+  start({ kubeconfig, serversFile }, context) {
+    const [logger, clock] = [context.logger(), context.clock];
+    return startWithClient({ kubeconfig, transport: 'grpc', fieldManager: 'flotilla' }, (client) => {
+      const group = createTaskGroup();
+      const selection = { namespace: 'default', fieldSelector: 'metadata.name=kubernetes' };
+      const informer = createInformer(client, endpointSlices, { ...selection, clock, logger });
+      const save = (): void => {
+        const servers = informer
+          .list()
+          .flatMap(({ endpoints, ports }) => endpoints.map(({ addresses }) => `${addresses[0]}:${ports?.[0]?.port}`));
+        try {
+          rememberApiServers(serversFile, servers);
+        } catch (error) {
+          logger.warn('failed to save the list of API servers', { reason: messageOf(error) });
+        }
+      };
+      informer.onChange({ added: save, updated: save, deleted: save });
+      informer.start(group);
+      return Promise.resolve(group);
+    });
+  },
+};

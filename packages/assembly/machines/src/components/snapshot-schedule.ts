@@ -1,0 +1,28 @@
+/** Takes a server's scheduled snapshots, and removes the old ones. Without a quorum it does neither. */
+import { rmSync } from 'node:fs';
+import { listSnapshots, snapshotFile } from '../backup/snapshot-files.ts';
+import { planSnapshots, readSchedule, saveSnapshot } from '../backup/snapshots.ts';
+import { type Component, provided } from '../../../cluster/src/manager/component.ts';
+import { periodically } from './periodically.ts';
+
+export interface SnapshotScheduleOptions {
+  readonly directory: string;
+}
+
+const periodMs = 20_000;
+
+export const scheduledSnapshots: Component<SnapshotScheduleOptions> = {
+  start({ directory }, context) {
+    const { api, etcd } = provided(context.shared.admin, "the administrator's client");
+    const [logger, clock] = [context.logger(), context.clock];
+    return periodically({ task: 'take a scheduled snapshot', periodMs, clock, logger }, async (signal) => {
+      const schedule = await readSchedule(api, signal);
+      const plan = () => planSnapshots(listSnapshots(directory), schedule, clock.wallMs());
+      if (plan().isDue) {
+        const file = snapshotFile(directory, clock.wallMs());
+        logger.info('saved a snapshot', { file, revision: await saveSnapshot(etcd, file, signal) });
+      }
+      for (const { file } of plan().expired) rmSync(file);
+    });
+  },
+};

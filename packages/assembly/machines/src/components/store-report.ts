@@ -1,0 +1,65 @@
+/** Publishes the state of the store's members. Only the server whose member leads does so. */
+import type { Member, MemberStatus } from '@flotilla/etcd-client';
+import type { StoreTlsFiles } from '../../../cluster/src/spec.ts';
+import { publish } from '../trust/status-report.ts';
+import { type Component, provided } from '../../../cluster/src/manager/component.ts';
+import { type MemberStatuses, openMemberStatuses } from '../membership/member-statuses.ts';
+import type { StoreAdmin } from '../membership/members.ts';
+import { periodically } from './periodically.ts';
+import type { MemberReport } from './reports.ts';
+
+export interface StoreReportOptions {
+  readonly tls: StoreTlsFiles | undefined;
+}
+
+const periodMs = 10_000;
+/** The members are not asked at the same instant, so under load they always differ a little. */
+const keepsUpEntries = 100;
+
+export const storeReport: Component<StoreReportOptions> = {
+  async start({ tls }, context) {
+    const { api, etcd } = provided(context.shared.admin, "the administrator's client");
+    const [logger, clock] = [context.logger(), context.clock];
+    const asking = openMemberStatuses(tls);
+    const running = await periodically(
+      { task: "publish the store's status", periodMs, firstMs: 1_000, clock, logger },
+      async (signal) => {
+        const { header, leader } = await etcd.maintenance.status(etcd.endpoints[0], { signal });
+        if (leader !== header.memberId) return asking.close();
+        await publish(api, 'members', JSON.stringify(await reportsOf({ etcd, signal }, asking)), signal);
+      },
+    );
+    return { stopped: running.stopped, close: () => running.close().finally(() => asking.close()) };
+  },
+};
+
+/** Asks each member. It needs no quorum. */
+export function observeMembers(store: StoreAdmin): Promise<readonly MemberReport[]> {
+  const asking = openMemberStatuses(store.tls);
+  return reportsOf(store, asking).finally(() => asking.close());
+}
+
+async function reportsOf(
+  { etcd, signal }: Pick<StoreAdmin, 'etcd' | 'signal'>,
+  asking: MemberStatuses,
+): Promise<readonly MemberReport[]> {
+  const members = await etcd.cluster.memberList({ signal, timeoutMs: 3_000 });
+  const statuses = await asking.ask(members, signal);
+  const furthest = Math.max(...statuses.map((status) => status?.raftAppliedIndex ?? 0));
+  return members
+    .map((member, i) => reportOf(member, statuses[i], furthest))
+    .sort((a, b) => a.name.localeCompare(b.name));
+}
+
+function reportOf(
+  { name, peerUrls, isLearner }: Member,
+  status: MemberStatus | undefined,
+  furthest: number,
+): MemberReport {
+  const member = { name, address: new URL(peerUrls[0] ?? '').hostname, isLearner };
+  if (!status) return { ...member, state: 'down', lag: 0, errors: [] };
+  const lag = furthest - status.raftAppliedIndex;
+  if (status.leader === 0n) return { ...member, state: 'no leader', lag, errors: [] };
+  const state = status.leader === status.header.memberId ? 'leader' : 'follower';
+  return { ...member, state, lag: lag < keepsUpEntries ? 0 : lag, errors: status.errors };
+}

@@ -1,0 +1,34 @@
+/** `init --datastore-endpoint`: an existing etcd in place of the servers' members. Its files travel with the cluster's keys. */
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { StoreSpec } from '../../cluster/src/spec.ts';
+import { type StateDirectory, replaceFile } from '../../cluster/src/state/state-directory.ts';
+
+export type Datastore = Extract<StoreSpec, { type: 'external' }>;
+
+function filesOf({ pki }: StateDirectory) {
+  const directory = join(pki, 'datastore');
+  const file = (name: string): string => join(directory, name);
+  const tls = { authority: file('ca.crt'), certificate: file('client.crt'), key: file('client.key') };
+  return { directory, tls, endpoints: join(pki, 'datastore.json') };
+}
+
+/** Copies the user's files into the state directory. */
+export function saveDatastore(state: StateDirectory, { endpoints, tls }: Datastore): void {
+  const files = filesOf(state);
+  mkdirSync(files.directory, { recursive: true, mode: 0o700 });
+  for (const name of ['authority', 'certificate', 'key'] as const) {
+    const source = tls?.[name];
+    if (source !== undefined) replaceFile(files.tls[name], readFileSync(source, 'utf8'), { flush: true });
+  }
+  replaceFile(files.endpoints, `${JSON.stringify({ endpoints })}\n`, { flush: true });
+}
+
+/** Undefined if the cluster has a store of its own, and on a worker. */
+export function readDatastore(state: StateDirectory): Datastore | undefined {
+  const files = filesOf(state);
+  if (!existsSync(files.endpoints)) return undefined;
+  const { endpoints } = JSON.parse(readFileSync(files.endpoints, 'utf8')) as Pick<Datastore, 'endpoints'>;
+  const [authority, certificate, key] = Object.values(files.tls).map((file) => (existsSync(file) ? file : undefined));
+  return { type: 'external', endpoints, tls: authority === undefined ? undefined : { authority, certificate, key } };
+}

@@ -1,0 +1,51 @@
+/** `flotilla volume restore`. */
+import { type Backup, describeSubject, filterByCluster } from '../backup/repository/catalog.ts';
+import { chooseClaimBackup, describeBackup } from '../backup/repository/choice.ts';
+import { readBackup, readCatalog } from '../backup/repository/repository.ts';
+import { type Restic, withRestic } from '../backup/repository/restic.ts';
+import { readClusterId } from '../backup/run/run.ts';
+import { type BackupSession, requireSettings } from '../backup/run/session.ts';
+import { readRecords } from '../backup/schedule/records.ts';
+import type { ClaimName } from '../../../cluster/src/volumes/context.ts';
+import { type Replacement, replaceClaim } from '../../../cluster/src/volumes/replace-claim.ts';
+import { withSession } from './backup.ts';
+import type { MachineContext } from '../context.ts';
+
+export interface ClaimRestore extends ClaimName {
+  /** The start of a backup's ID. Default: the newest backup of a claim of this name. */
+  readonly backup: string | undefined;
+  /** For a volume with separate data on each node: the node whose data is restored. For others, the same as `to`. */
+  readonly node: string | undefined;
+  /** The node that gets the data. Default: the claim's own, or any that suits its pods if that was declared off. */
+  readonly to: string | undefined;
+  /** Allows the files that the claim has to be discarded. */
+  readonly replace: boolean;
+}
+
+/** @throws OperatingError `NO_REPOSITORY`, and those of `chooseClaimBackup` and `replaceClaim`; the claim is then unchanged */
+export function restoreClaim(request: ClaimRestore, context: MachineContext): Promise<void> {
+  const { namespace, name, node, to, replace } = request;
+  return withSession(context, async (session) => {
+    const { access } = requireSettings(await readRecords(session.etcd, session));
+    await withRestic(access, context, async (restic) => {
+      const { backups } = filterByCluster(await readCatalog(restic), readClusterId(context.state));
+      const backup = chooseClaimBackup(backups, { namespace, name, node }, request.backup);
+      const ownNode = backup.subject.kind === 'claim' ? backup.subject.node : undefined;
+      await fillClaim({ ...session, restic }, { namespace, name }, { backup, node: to ?? node ?? ownNode, replace });
+    });
+  });
+}
+
+export async function fillClaim(
+  session: BackupSession & { readonly restic: Restic },
+  claim: ClaimName,
+  { backup, ...placement }: Omit<Replacement, 'archive'> & { readonly backup: Backup },
+): Promise<void> {
+  const title = describeSubject(backup.subject);
+  const archive = (): AsyncIterable<Uint8Array> => {
+    session.report(`restoring ${title} from ${describeBackup(backup)}`);
+    return readBackup(session.restic, backup);
+  };
+  const { node } = await replaceClaim(session, claim, { ...placement, archive });
+  session.report(`restored ${title}${node === undefined ? '' : ` to node ${node}`}`);
+}

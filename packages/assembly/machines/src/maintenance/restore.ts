@@ -1,0 +1,65 @@
+/** `flotilla restore`: an `init` whose cluster begins with the keys and the store of a backup. */
+import { messageOf } from '@flotilla/base';
+import { type OpenedBackup, backupId, openBackupFile } from '../backup/backup-file.ts';
+import { listClaims } from '../../../cluster/src/volumes/claim-list.ts';
+import { withScratch } from '../backup/cluster-snapshot.ts';
+import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { pauseBackups } from './backup-schedule.ts';
+import { restoreScratch } from '../set-up/clean.ts';
+import { withClients } from '../clients/clients.ts';
+import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+import { privilegeProblems, refuse } from '../set-up/preflight.ts';
+import type { MachineFlags } from '../set-up/request.ts';
+import { type SetUpOptions, type SetUpResult, setUpMachine } from '../set-up/set-up.ts';
+
+export interface RestoreRequest extends MachineFlags {
+  readonly file: string;
+  readonly passphrase: () => Promise<string>;
+}
+
+export interface RestoreResult extends SetUpResult {
+  /** Undefined if the machine had been restored from this backup before, and was only resumed. */
+  readonly backup: Pick<OpenedBackup, 'takenAt'> | undefined;
+}
+
+/** @throws OperatingError whose message names the cause; the machine is then as it was before */
+export async function restoreCluster(
+  { file, passphrase, ...flags }: RestoreRequest,
+  options: SetUpOptions,
+): Promise<RestoreResult> {
+  const { state, service, report } = options;
+  refuse(privilegeProblems());
+  const [known, id] = [readMachineRecord(state), await backupId(file)];
+  if (known?.isComplete === true) {
+    const advice = '`flotilla leave` first, or go back to a snapshot with `flotilla recover --snapshot FILE`';
+    refuse(known.backupId === id ? [] : [`this machine is part of a cluster: ${advice}`]);
+    report('this machine has been restored from that backup before, and keeps its present data');
+    return { ...(await setUpMachine({ type: 'init', ...flags }, options)), backup: undefined };
+  }
+  refuse(service.problems());
+  const archive = { file, passphrase: await passphrase() };
+  report(`decrypting ${file}`);
+  return await withScratch(restoreScratch(state), async (directory) => {
+    const backup = await openBackupFile(archive, directory);
+    const tlsSans = [...backup.tlsSans, ...(flags.tlsSans ?? [])];
+    const restoreSteps = { afterStart: () => waitUntil(options, () => pauseBackups(options).then(() => undefined)) };
+    const result = await setUpMachine(
+      { type: 'init', ...flags, ...backup.settings, tlsSans, backup, restoreSteps },
+      options,
+    );
+    for (const problem of await missingVolumes(options)) report(problem);
+    return { ...result, backup };
+  });
+}
+
+/** A backup file has no volumes. Those of other machines can't be checked before these have reconnected. */
+async function missingVolumes(context: MachineContext): Promise<readonly string[]> {
+  try {
+    const claims = await withClients(context, requireRecord(context.state), ({ api }) =>
+      listClaims({ ...context, api }),
+    );
+    return claims.flatMap(({ state, problem }) => (state === 'missing' && problem !== undefined ? [problem] : []));
+  } catch (error) {
+    return [`the volumes could not be checked (${messageOf(error)}): see \`flotilla status\``];
+  }
+}

@@ -1,0 +1,103 @@
+/** `flotilla image` on a server: the images that all machines of the cluster can run. */
+import { configMaps } from '@flotilla/api';
+import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
+import { codeOf, messageOf } from '@flotilla/base';
+import {
+  type ArchiveSource,
+  type SharedImage,
+  openImageLibrary,
+  parseSharedImages,
+  serversWithout,
+  sharedImageKey,
+  sharedImagesMap,
+} from '@flotilla/oci';
+import { readImageServers } from '../../../cluster/src/components/node/image-servers.ts';
+import { apiServers } from '../trust/tokens.ts';
+import { withClients } from '../clients/clients.ts';
+import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+
+function withApi<T>(context: MachineContext, use: (api: ApiClient) => Promise<T>): Promise<T> {
+  return withClients(context, requireRecord(context.state), ({ api }) => use(api));
+}
+
+/**
+ * Loads an image archive, shares its images, and waits until the servers that are up have their copies.
+ * @param name for an archive that names no image
+ * @returns the images' names
+ * @throws OperatingError `CLUSTER_UNREACHABLE`, `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID`
+ */
+export function shareImages(
+  context: MachineContext,
+  archive: ArchiveSource,
+  name?: string,
+): Promise<readonly string[]> {
+  const { state, clock } = context;
+  return withApi(context, async (api) => {
+    const library = openImageLibrary({ directory: state.sharedImages, clock });
+    const names = await library.load(archive, name);
+    const images = library.store
+      .list()
+      .filter((record) => names.includes(record.name))
+      .map(({ name, manifest: digest, id, size }): SharedImage => ({ name, digest, id, size }));
+    await patchList(
+      api,
+      images.map((image) => [image.name, JSON.stringify(image)]),
+    );
+    await awaitCopies(context, images, (await apiServers(api)) ?? []);
+    return names;
+  });
+}
+
+async function awaitCopies(
+  context: MachineContext,
+  images: readonly SharedImage[],
+  addresses: readonly string[],
+): Promise<void> {
+  const { state, report } = context;
+  const servers = {
+    ...(await readImageServers({ kubeconfig: state.kubeconfig, serversFile: state.apiServers })),
+    addresses,
+  };
+  try {
+    for (const image of images) {
+      await waitUntil(context, async () => {
+        const lacking = await serversWithout(image, servers, context);
+        return lacking.length === 0 ? undefined : `${image.name} is not yet on ${lacking.join(', ')}`;
+      });
+    }
+  } catch (error) {
+    if (codeOf(error) !== 'NOT_READY') throw error;
+    report(`${messageOf(error)}; the servers go on copying`);
+  }
+}
+
+/** @throws OperatingError `CLUSTER_UNREACHABLE` */
+export function listSharedImages(context: MachineContext): Promise<readonly SharedImage[]> {
+  return withApi(context, async (api) =>
+    parseSharedImages((await unlessNotFound(api.resource(configMaps).get(sharedImagesMap)))?.data),
+  );
+}
+
+/** Nodes keep their copies until they collect them. @param names canonical references */
+export function unshareImages(context: MachineContext, names: readonly string[]): Promise<void> {
+  return withApi(context, (api) =>
+    patchList(
+      api,
+      names.map((name) => [name, null]),
+    ),
+  );
+}
+
+async function patchList(
+  api: ApiClient,
+  changes: readonly (readonly [name: string, value: string | null])[],
+): Promise<void> {
+  const resource = api.resource(configMaps);
+  try {
+    await resource.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: sharedImagesMap });
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+  }
+  const data = Object.fromEntries(changes.map(([name, value]) => [sharedImageKey(name), value]));
+  await resource.patch(sharedImagesMap, { type: 'application/merge-patch+json', body: { data } });
+}

@@ -1,0 +1,37 @@
+/** Asks each member for its status at its own URL. A connection is kept for as long as its member is asked and answers. */
+import type { EtcdClient, Member, MemberStatus } from '@flotilla/etcd-client';
+import type { StoreTlsFiles } from '../../../cluster/src/spec.ts';
+import { openStoreClient } from '../../../cluster/src/components/admin.ts';
+
+export interface MemberStatuses {
+  /** One call at a time. Undefined for a member that does not answer. */
+  ask(members: readonly Member[], signal: AbortSignal): Promise<readonly (MemberStatus | undefined)[]>;
+  close(): void;
+}
+
+const timeoutMs = 3_000;
+
+export function openMemberStatuses(tls: StoreTlsFiles | undefined): MemberStatuses {
+  const clients = new Map<string, EtcdClient>();
+  const keyOf = ({ clientUrls }: Member): string => clientUrls.join();
+  const keepOnly = (members: readonly Member[]): void => {
+    for (const [key, client] of clients) {
+      if (members.some((member) => keyOf(member) === key)) continue;
+      client.close();
+      clients.delete(key);
+    }
+  };
+  const statusOf = async (member: Member, signal: AbortSignal): Promise<MemberStatus> => {
+    const client = clients.get(keyOf(member)) ?? openStoreClient({ endpoints: member.clientUrls, tls });
+    clients.set(keyOf(member), client);
+    return await client.maintenance.status(undefined, { signal, timeoutMs });
+  };
+  return {
+    async ask(members, signal) {
+      const answers = await Promise.allSettled(members.map((member) => statusOf(member, signal)));
+      keepOnly(members.filter((_, i) => answers[i]?.status === 'fulfilled'));
+      return answers.map((answer) => (answer.status === 'fulfilled' ? answer.value : undefined));
+    },
+    close: () => keepOnly([]),
+  };
+}

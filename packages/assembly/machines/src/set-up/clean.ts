@@ -1,0 +1,77 @@
+/** Removes all that Flotilla has put on a host, except the data of PersistentVolumes. Its supervisor must have stopped. */
+import { existsSync, readdirSync, rmdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { codeOf } from '@flotilla/base';
+import { removeTree, unmountBelow } from '@flotilla/linux';
+import { csiRecordsIn } from '@flotilla/kubelet';
+import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
+import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
+import { endPods } from '../../../cluster/src/components/node/kubelet-runtime.ts';
+import { cleanNodeNetwork } from '../system/pod-network.ts';
+import { hostCsiDirectory } from '../plan/data-plane.ts';
+import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { type StateDirectory, machineRunDirectory } from '../../../cluster/src/state/state-directory.ts';
+import type { MachineContext } from '../context.ts';
+import { hasNodeRun } from '../supervisor/read-spec.ts';
+
+/** The directories that `cleanMachine` removes with all their content. `init` and `join` make sure that none is the user's. */
+export function ownDirectories({ root, logs, snapshots, sharedImages, pki }: StateDirectory): readonly string[] {
+  return [...['nodes', 'brain', 'kubeconfigs'].map((name) => join(root, name)), sharedImages, logs, snapshots, pki];
+}
+
+/** The directory in which `restore` decrypts a backup. The state directory does not exist yet. */
+export const restoreScratch = ({ root }: StateDirectory): string => `${root}.restoring`;
+
+/** The state directory may hold other things too, so only what is known is removed. */
+export async function cleanMachine(context: MachineContext, record: MachineRecord): Promise<void> {
+  const { state, report } = context;
+  const { nodeName, runtime } = record;
+  const { root, kubeconfig, etcdctl, apiServers, running, volumes, machine, generation, origin } = state;
+  const node = state.node(nodeName);
+  if (hasNodeRun(state)) {
+    await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
+    // Another kubelet may own that directory, unless ours has had CSI volumes.
+    const csi = existsSync(csiRecordsIn(node)) ? ['pods', 'plugins'].map((name) => join(hostCsiDirectory, name)) : [];
+    // A volume may be a bind mount of the user's files, which must not be deleted through it.
+    for (const directory of [node, ...csi]) await unmountBelow(directory);
+    await cleanNodeNetwork();
+  }
+  for (const directory of [...ownDirectories(state), restoreScratch(state)]) await removeTree(directory);
+  await removeImages(context, record);
+  // The record goes last: until then the command can be repeated.
+  const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
+  for (const file of [state.restoreProgress, ...files]) await removeTree(file);
+  if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
+  for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);
+}
+
+/**
+ * Root's image store lies in the default state directory, and local clusters use it too. The pulled images go when the machine
+ * leaves, so that its next cluster can't run private images of this one. Those that were built or loaded here are the user's
+ * data, and stay. A set-up that is undone keeps all images from before.
+ */
+async function removeImages({ state, clock, report }: MachineContext, { isComplete }: MachineRecord): Promise<void> {
+  const directory = defaultImageDirectory();
+  if (dirname(directory) !== state.root || !existsSync(directory)) return;
+  const { store, list, remove } = openImageLibrary({ directory, clock });
+  const pulled = isComplete ? list().filter(({ pinned, isLocal }) => !pinned && isLocal !== true) : [];
+  for (const { id } of pulled) await remove(id);
+  const isNeeded = store.heldImages().size > 0 || list().length > 0;
+  if (isNeeded) report(`the images in ${directory} are kept: \`flotilla image rm\` removes them`);
+  else await removeTree(directory);
+}
+
+async function removeContainerdPods(endpoint: string, report: MachineContext['report']): Promise<void> {
+  const problem = await checkContainerd(endpoint);
+  if (problem !== undefined) return report(`its pods were not removed, because ${problem}`);
+  for (const error of await endContainerdPods(endpoint))
+    report(`a pod is left in containerd (\`crictl rmp\` removes it): ${error}`);
+}
+
+function removeIfEmpty(directory: string): void {
+  try {
+    rmdirSync(directory);
+  } catch (error) {
+    if (!['ENOENT', 'ENOTEMPTY', 'EBUSY', 'ENOTDIR'].includes(codeOf(error) ?? '')) throw error;
+  }
+}

@@ -1,0 +1,44 @@
+/** The steps of `flotilla init` that `join` does not share. */
+import { messageOf } from '@flotilla/base';
+import { prefixRange } from '@flotilla/etcd-client';
+import { openStoreClient } from '../../../cluster/src/components/admin.ts';
+import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { overlappingRanges } from '../system/addresses.ts';
+import type { MachineContext } from '../context.ts';
+import type { Datastore } from '../datastore.ts';
+import { refuse, settingsProblems } from './preflight.ts';
+import { type InitRequest, newRecord, settingsOf } from './request.ts';
+
+/** The keys of the API server's objects, and of its elections and endpoints. */
+const clusterPrefixes = ['/registry/', '/flotilla/'];
+
+/** Changes nothing. @throws OperatingError `PREFLIGHT_FAILED` */
+export async function checkInit(request: InitRequest, context: MachineContext): Promise<MachineRecord> {
+  const settings = settingsOf(request);
+  const overlaps = await overlappingRanges(settings);
+  refuse([
+    ...settingsProblems(settings),
+    ...overlaps.map((problem) => `${problem}: choose another with --pod-cidr or --service-cidr`),
+    ...(request.datastore ? await datastoreProblems(request.datastore, context.signal) : []),
+  ]);
+  return await newRecord(request, context);
+}
+
+async function datastoreProblems(datastore: Datastore, signal: AbortSignal): Promise<readonly string[]> {
+  const flag = `--datastore-endpoint ${datastore.endpoints.join()}`;
+  try {
+    const etcd = openStoreClient(datastore);
+    const asked = etcd.kv.range({ ...prefixRange('/registry/'), countOnly: true }, { signal, timeoutMs: 5_000 });
+    const { count } = await asked.finally(() => etcd.close());
+    return count === 0 ? [] : [`${flag} holds a cluster already: join that one, or delete the keys below /registry/`];
+  } catch (error) {
+    return [`${flag} can't be used: ${messageOf(error)}`];
+  }
+}
+
+/** Removes what a failed `init` wrote to an etcd that had no cluster before. */
+export async function emptyDatastore(datastore: Datastore): Promise<void> {
+  const etcd = openStoreClient(datastore);
+  const success = clusterPrefixes.map((prefix) => ({ type: 'deleteRange', ...prefixRange(prefix) }) as const);
+  await etcd.kv.txn({ success }).finally(() => etcd.close());
+}

@@ -1,0 +1,134 @@
+/** The steps of `flotilla join` that `init` does not share. */
+import { dirname } from 'node:path';
+import { configMaps } from '@flotilla/api';
+import { type ApiClient, createApiClient } from '@flotilla/api-client';
+import { OperatingError, assert, silentLogger } from '@flotilla/base';
+import { removeTree } from '@flotilla/linux';
+import { startComponent } from '../../../cluster/src/manager/component.ts';
+import { addLearner, withMembersLock } from '../membership/members.ts';
+import { adminCredential } from '../components/node-credential.ts';
+import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
+import { loadComponent, planComponents } from '../../../cluster/src/plan/catalog.ts';
+import { rememberApiServers } from '../../../cluster/src/state/api-servers.ts';
+import { type ClusterSettings, type MachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import type { ClusterInfo } from '../trust/cluster-info.ts';
+import { fetchClusterKeys } from '../trust/cluster-keys.ts';
+import { discoverCluster } from '../trust/discovery.ts';
+import { enrollNode } from '../trust/enrollment.ts';
+import { httpsCall } from '../trust/https-call.ts';
+import { writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
+import { flotillaConfig } from '../trust/objects.ts';
+import { overlappingRanges } from '../system/addresses.ts';
+import { withClients } from '../clients/clients.ts';
+import type { MachineContext } from '../context.ts';
+import { readDatastore } from '../datastore.ts';
+import { hasNodeRun, hostSpec, ownMember } from '../supervisor/read-spec.ts';
+import {
+  clockProblems,
+  memberPorts,
+  peerReachProblems,
+  portProblems,
+  refuse,
+  storeReachProblems,
+} from './preflight.ts';
+import { type JoinRequest, newRecord } from './request.ts';
+
+/** It is outside the state directory, so that a server token still works after a failed join has been undone. */
+export const claimFile = '/run/flotilla-server-token.claim';
+
+export interface CheckedJoin {
+  readonly cluster: ClusterInfo;
+  readonly record: MachineRecord;
+}
+
+/**
+ * Finds the cluster and checks the machine against it. Changes nothing. A server can read the cluster's ranges only with
+ * its keys, so `obtainCredentials` checks them.
+ * @param earlier the record of an attempt that was killed
+ */
+export async function checkJoin(
+  request: JoinRequest,
+  context: MachineContext,
+  earlier?: MachineRecord,
+): Promise<CheckedJoin> {
+  const { clock, signal, report } = context;
+  const cluster = await discoverCluster(request.join, { signal });
+  report(`found the cluster at ${cluster.server}, and verified its CA`);
+  const { dateMs } = await httpsCall({ url: `${cluster.server}/livez`, authority: cluster.authority, signal });
+  refuse(clockProblems(clock.wallMs(), dateMs === undefined ? 0 : clock.wallMs() - dateMs));
+  const record = earlier ?? (await newRecord(request, context, new URL(cluster.server).hostname));
+  if (record.role === 'server') return { cluster, record };
+  const api = createApiClient({
+    transport: 'rest',
+    server: cluster.server,
+    tls: { ca: cluster.authority },
+    token: request.join.token,
+  });
+  const settings = await checkedSettings(api, context).finally(() => api.close());
+  return { cluster, record: { ...record, settings } };
+}
+
+async function checkedSettings(api: ApiClient, { state, signal }: MachineContext): Promise<ClusterSettings> {
+  const { podCidr, serviceCidr } = (await api.resource(configMaps).get(flotillaConfig, { signal })).data ?? {};
+  if (podCidr === undefined || serviceCidr === undefined) {
+    throw new OperatingError(
+      'NOT_JOINABLE',
+      `the ConfigMap kube-system/${flotillaConfig.name} lacks the cluster's ranges`,
+    );
+  }
+  const settings = { podCidr, serviceCidr };
+  // The routes that an earlier attempt has added are the cluster's own.
+  const overlaps = hasNodeRun(state) ? [] : await overlappingRanges(settings);
+  refuse(overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`));
+  return settings;
+}
+
+/** Gets the node's certificate, and on a server the cluster's keys. @returns the record with the cluster's settings */
+export async function obtainCredentials(
+  { join }: JoinRequest,
+  checked: CheckedJoin,
+  context: MachineContext,
+): Promise<MachineRecord> {
+  const { state, signal, report } = context;
+  const { cluster, record } = checked;
+  const node = { ...cluster, nodeName: record.nodeName, state, signal };
+  rememberApiServers(state.apiServers, join.servers);
+  if (record.role === 'worker') {
+    await writeKeyFile(certificateFiles(state.pki, 'ca').certificate, cluster.authority);
+    await enrollNode({ ...node, credential: { token: join.token } });
+    report(`node ${record.nodeName} has its certificate`);
+    return record;
+  }
+  await fetchClusterKeys({ ...node, join, claimFile });
+  report("fetched the cluster's keys");
+  if (!readDatastore(state))
+    refuse([...(await portProblems(memberPorts)), ...(await storeReachProblems(new URL(cluster.server).hostname))]);
+  await issueCertificates(record, context);
+  const settings = await withClients(context, record, ({ api }) => checkedSettings(api, context));
+  await enrollNode({ ...node, credential: adminCredential(state) });
+  return { ...record, settings };
+}
+
+/** Runs the supervisor's first jobs ahead of it: a server needs its certificates to add its member. */
+async function issueCertificates(record: MachineRecord, { state, clock, env }: MachineContext): Promise<void> {
+  const context = { env, clock, logger: () => silentLogger, shared: {} };
+  for (const plan of planComponents(await hostSpec(state, record)).filter(({ kind }) => kind === 'certificates')) {
+    await startComponent(await loadComponent(plan.kind), plan, context);
+  }
+}
+
+/** Adds a server's member to the store as a learner, and runs `start`, which must wait for that member. */
+export function withLearner(record: MachineRecord, context: MachineContext, start: () => Promise<void>): Promise<void> {
+  const { state, signal, report } = context;
+  return withClients(context, record, async ({ store }) => {
+    assert(store !== undefined, 'the server has a member');
+    await withMembersLock(store, async () => {
+      const initialCluster = await addLearner(store, ownMember(record));
+      refuse(await peerReachProblems(record.address, signal));
+      await removeTree(dirname(state.brain(record.nodeName)));
+      writeMachineRecord(state, { ...record, initialCluster });
+      report('joined the store as a learner');
+      await start();
+    });
+  });
+}

@@ -1,0 +1,191 @@
+/** `flotilla leave`, and the undoing of a set-up that failed. Both can be repeated after any interruption. */
+import { existsSync, readdirSync } from 'node:fs';
+import { isReason, nodes } from '@flotilla/api';
+import { OperatingError, codeOf, endAll, messageOf, timeoutSignal } from '@flotilla/base';
+import type { Member } from '@flotilla/etcd-client';
+import { checkRemoval, listMembers, removeLearner, removeMember } from '../membership/members.ts';
+import { nodeCertificateFile } from '../components/node-credential.ts';
+import type { PodWait } from '../../../cluster/src/node-lifecycle/pod-shutdown.ts';
+import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
+import { type MachineRecord, readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { readRunning } from '../../../cluster/src/state/running-file.ts';
+import { revokeNode, revokeOwnNode } from '../trust/enrollment.ts';
+import { type Confirm, claimsOnNode, confirmStranding } from '../../../cluster/src/volumes/stranded-claims.ts';
+import { cleanMachine } from './clean.ts';
+import { type ClusterClients, withClients, withNodeClient } from '../clients/clients.ts';
+import { type MachineContext, requireRecord } from '../context.ts';
+import { readDatastore } from '../datastore.ts';
+import { drainNode, findNode } from '../../../cluster/src/node-lifecycle/drain.ts';
+import { ownMember } from '../supervisor/read-spec.ts';
+import { emptyDatastore } from './init.ts';
+import { privilegeProblems, refuse } from './preflight.ts';
+import { stopMachine, stopMachinePods } from '../supervisor/service.ts';
+
+export const serverLabel = 'node-role.kubernetes.io/control-plane';
+
+const undoTimeoutMs = 20_000;
+
+export interface LeaveOptions {
+  /** Skips the drain, and cleans the machine even if the cluster can't be told or ends with it. */
+  readonly force: boolean;
+  /** Called before anything changes, if the machine has the data of claims. */
+  readonly confirm: Confirm;
+  /** Called when the wait for the pods that no drain has removed begins. */
+  readonly createPodWait: () => PodWait;
+}
+
+/**
+ * Drains the node, stops the remaining pods within their grace periods, removes the machine from its cluster, and cleans it.
+ * The files of its volumes are kept.
+ * @throws OperatingError `NOT_CONFIRMED`, `CLUSTER_UNREACHABLE`, `LAST_SERVER`, `REMOVAL_UNSAFE`, `NOT_READY`; the machine then stays
+ */
+export async function leaveCluster(
+  context: MachineContext,
+  { force, confirm, createPodWait }: LeaveOptions,
+): Promise<void> {
+  const { state, report } = context;
+  refuse(privilegeProblems());
+  const record = requireRecord(state);
+  if (!record.isComplete) {
+    await stopMachine(context);
+    const left = await undoSetUp(context);
+    return left === undefined ? undefined : report(left);
+  }
+  let stopping: Promise<void> | undefined;
+  // A broken runtime must not keep a machine in its cluster.
+  const stopPods = (): Promise<void> =>
+    (stopping ??= stopMachinePods(state, createPodWait()).catch((error: unknown) =>
+      report(`the remaining pods can't be stopped gracefully: ${messageOf(error)}`),
+    ));
+  let hasAsked = false;
+  const askAbout = async (claims: readonly string[]): Promise<void> => {
+    if (!hasAsked) await confirmStranding(confirm, record.nodeName, claims);
+    hasAsked = true;
+  };
+  try {
+    const leave = (await hasIdentity(record, context)) ? withdraw : withdrawMember;
+    await withClients(context, record, (clients) => leave(clients, { record, force, askAbout, stopPods }, context));
+  } catch (error) {
+    context.signal.throwIfAborted();
+    if (!force || codeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error);
+    await askAbout(claimsOnDisk(state.volumes));
+    report(notToldText(record, error));
+  }
+  await stopPods();
+  await stopMachine(context);
+  await cleanMachine(context, record);
+}
+
+/** For a machine that can't ask its cluster. A volume's directory has a name that ends with `_NAMESPACE_CLAIM`. */
+function claimsOnDisk(volumes: string): readonly string[] {
+  const names = existsSync(volumes) ? readdirSync(volumes).filter((name) => name.startsWith('pvc-')) : [];
+  return [...new Set(names.map((name) => name.split('_').slice(-2).join('/')))].sort();
+}
+
+/** False for a node that has been removed. Its name may belong to another machine by now. */
+function hasIdentity(record: MachineRecord, context: MachineContext): Promise<boolean> {
+  return withNodeClient(context, record, async (api) => {
+    try {
+      await findNode(api, record.nodeName, context.signal);
+      return true;
+    } catch (error) {
+      if (isReason(error, 'Unauthorized')) return false;
+      throw error;
+    }
+  });
+}
+
+function withForceHint(error: unknown): unknown {
+  if (!(error instanceof OperatingError) || error.code !== 'CLUSTER_UNREACHABLE') return error;
+  return new OperatingError(error.code, `${error.message}: --force cleans this machine without telling the cluster`);
+}
+
+function notToldText({ nodeName }: MachineRecord, error: unknown): string {
+  return `The cluster still lists this machine (${messageOf(error)}): run \`flotilla node remove ${nodeName}\` on a server.`;
+}
+
+interface Leaving {
+  readonly record: MachineRecord;
+  readonly force: boolean;
+  /** Lets the user confirm that these claims are stranded. */
+  askAbout(claims: readonly string[]): Promise<void>;
+  /** Stops the pods that no drain has removed, such as those of DaemonSets. Idempotent. */
+  readonly stopPods: () => Promise<void>;
+}
+
+async function withdraw(
+  { api, store }: ClusterClients,
+  { record, force, askAbout, stopPods }: Leaving,
+  context: MachineContext,
+): Promise<void> {
+  const { state, signal, report } = context;
+  const { nodeName, role } = record;
+  if (role === 'server') {
+    const servers = await api.resource(nodes).list({ labelSelector: serverLabel, signal });
+    const isLast = servers.items.every(({ metadata }) => metadata.name === nodeName);
+    if (isLast && force) return askAbout(await claimsOnNode({ api, signal }, nodeName));
+    const text = `${nodeName} is the last server, and the cluster ends with it: --force deletes the cluster`;
+    if (isLast) throw new OperatingError('LAST_SERVER', text);
+  }
+  if (store) await checkRemoval(store, nodeName);
+  await askAbout(await claimsOnNode({ api, signal }, nodeName));
+  if (!force && readRunning(state.running)) await drainNode(api, nodeName, context);
+  await stopPods();
+  // The member must run until then: its own vote may be needed.
+  if (store && (await removeMember(store, nodeName))) report('left the store');
+  await stopMachine(context);
+  await (role === 'server' ? revokeNode(api, nodeName) : revokeOwnNode(api, nodeName));
+  report(`node ${nodeName} is removed from the cluster`);
+}
+
+/** For a node that the cluster no longer accepts. `kubectl delete node` leaves a server's member in the store. */
+async function withdrawMember(
+  { store }: ClusterClients,
+  { record }: Leaving,
+  { report }: MachineContext,
+): Promise<void> {
+  const { name, peerUrl } = ownMember(record);
+  report(
+    `the cluster no longer accepts the key of ${name}; if it still lists this machine, \`flotilla node remove ${name}\` removes it`,
+  );
+  const isOwn = (member: Member): boolean => member.name === name && member.peerUrls.includes(peerUrl);
+  if (store && (await listMembers(store)).some(isOwn)) await removeMember(store, name);
+}
+
+/**
+ * Undoes an `init` or `join` that is not complete. Its supervisor must have stopped.
+ * @returns a sentence about what is left in the cluster, if anything is
+ */
+export async function undoSetUp(interrupted: MachineContext): Promise<string | undefined> {
+  const context = { ...interrupted, signal: timeoutSignal(undoTimeoutMs) };
+  const record = readMachineRecord(context.state);
+  if (!record) return undefined;
+  const undone = record.origin === 'join' ? undoJoin(record, context) : undoInit(context);
+  const left = await undone.then(
+    () => undefined,
+    (error: unknown) =>
+      record.origin === 'join' ? notToldText(record, error) : `The datastore was not emptied: ${messageOf(error)}.`,
+  );
+  await cleanMachine(context, record);
+  return left;
+}
+
+async function undoInit({ state }: MachineContext): Promise<void> {
+  const datastore = readDatastore(state);
+  if (datastore) await emptyDatastore(datastore);
+}
+
+/** The node is revoked with its own credential, so that a join under a taken name can't remove the name's owner. */
+async function undoJoin(record: MachineRecord, context: MachineContext): Promise<void> {
+  const { state } = context;
+  // Enrollment is the first change to the cluster.
+  if (!existsSync(nodeCertificateFile(state, record.nodeName))) return;
+  const hasStoreAccess = existsSync(certificateFiles(state.storePki, 'admin').certificate);
+  await endAll([
+    async () => {
+      if (hasStoreAccess)
+        await withClients(context, record, async ({ store }) => store && removeLearner(store, ownMember(record)));
+    },
+    () => withNodeClient(context, record, (api) => revokeOwnNode(api, record.nodeName)),
+  ]);
+}

@@ -1,0 +1,111 @@
+/** The user's request to `init` or `join`, and the record that follows from it once the machine has been checked. */
+import { hostname } from 'node:os';
+import type { OpenedBackup } from '../backup/backup-file.ts';
+import type { JoinString } from '../trust/join-string.ts';
+import type { ClusterSettings, MachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { chooseAddress, ownAddresses } from '../system/addresses.ts';
+import type { MachineContext } from '../context.ts';
+import type { Datastore } from '../datastore.ts';
+import { resumedCluster } from '../supervisor/read-spec.ts';
+import { refuse } from './preflight.ts';
+
+/** The flags of both commands. Undefined: not given. */
+export interface MachineFlags {
+  /** An address of this machine, or the name of an interface. */
+  readonly address?: string | undefined;
+  readonly nodeName?: string | undefined;
+  readonly runtime?: MachineRecord['runtime'] | undefined;
+  readonly tlsSans?: readonly string[] | undefined;
+}
+
+export interface InitRequest extends MachineFlags {
+  readonly type: 'init';
+  readonly podCidr?: string | undefined;
+  readonly serviceCidr?: string | undefined;
+  readonly datastore?: Datastore | undefined;
+  /** For `flotilla restore`. */
+  readonly backup?: OpenedBackup | undefined;
+  /** Further steps of a restore. A failure undoes it. */
+  readonly restoreSteps?: RestoreSteps | undefined;
+}
+
+export interface RestoreSteps {
+  /** Runs when the store and the keys are in place, before any process starts. */
+  beforeStart?(): Promise<void>;
+  /** Runs once the API server serves, before the machine's record is complete. */
+  afterStart(): Promise<void>;
+}
+
+export interface JoinRequest extends MachineFlags {
+  readonly type: 'join';
+  readonly join: JoinString;
+}
+
+export type MachineRequest = InitRequest | JoinRequest;
+
+/** kubeadm's Service range, and flannel's pod range. */
+const defaultSettings: ClusterSettings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
+
+export const roleOf = (request: MachineRequest): MachineRecord['role'] =>
+  request.type === 'init' ? 'server' : request.join.role;
+
+export const nodeNameOf = ({ nodeName }: MachineFlags): string => nodeName ?? hostname().toLowerCase();
+
+/** For a machine that joins, they are placeholders until it has read the cluster's. */
+export function settingsOf(request: MachineRequest): ClusterSettings {
+  if (request.type === 'join') return defaultSettings;
+  const { podCidr = defaultSettings.podCidr, serviceCidr = defaultSettings.serviceCidr } = request;
+  return { podCidr, serviceCidr };
+}
+
+/** @param peer the address of the server through which the machine joins */
+export async function newRecord(
+  request: MachineRequest,
+  { report }: MachineContext,
+  peer?: string,
+): Promise<MachineRecord> {
+  const { why, ...own } = await chooseAddress({ given: request.address, peer });
+  report(`using the address ${own.address} of ${own.interface}, ${why}`);
+  return {
+    role: roleOf(request),
+    origin: request.type,
+    backupId: request.type === 'init' ? request.backup?.id : undefined,
+    isComplete: false,
+    nodeName: nodeNameOf(request),
+    ...own,
+    tlsSans: request.tlsSans ?? [],
+    runtime: request.runtime ?? { type: 'sandbox' },
+    settings: settingsOf(request),
+  };
+}
+
+/**
+ * Applies a repeated command to the record. The address and the certificate's names may change, and nothing else.
+ * @throws OperatingError `PREFLIGHT_FAILED`, `ADDRESS_UNKNOWN`
+ */
+export async function resumedRecord(record: MachineRecord, request: MachineRequest): Promise<MachineRecord> {
+  const init = request.type === 'init' ? request : undefined;
+  if (roleOf(request) !== record.role) {
+    refuse([
+      `this machine is already ${record.role} ${record.nodeName} of a cluster: run the command on the new machine, or, to make this one a ${roleOf(request)}, \`flotilla leave\` first`,
+    ]);
+  }
+  const fixed = [
+    ['--node-name', record.nodeName, request.nodeName],
+    ['--runtime', record.runtime.type, request.runtime?.type],
+    ['--pod-cidr', record.settings.podCidr, init?.podCidr],
+    ['--service-cidr', record.settings.serviceCidr, init?.serviceCidr],
+  ];
+  refuse(
+    fixed
+      .filter(([, was, asked]) => asked !== undefined && asked !== was)
+      .map(
+        ([what, was, asked]) => `this machine is set up with ${what} ${was}, not ${asked}: \`flotilla leave\` first`,
+      ),
+  );
+  const { address: given, tlsSans = record.tlsSans, runtime = record.runtime } = request;
+  // The same command must work after the address that it names has gone.
+  const own = (await ownAddresses()).find((one) => one.address === given || one.interface === given);
+  if (!own || given === record.interface || own.address === record.address) return { ...record, tlsSans, runtime };
+  return { ...record, tlsSans, runtime, ...own, initialCluster: resumedCluster({ ...record, ...own }) };
+}

@@ -1,0 +1,53 @@
+/** The steps of `flotilla restore` that `init` does not share. */
+import { join } from 'node:path';
+import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
+import { type OpenedBackup, installKeys, snapshotName } from '../backup/backup-file.ts';
+import { beginGeneration } from '../trust/generation.ts';
+import { createStore, revokeRestoredCandidates } from '../backup/new-store.ts';
+import { type MachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { withClients } from '../clients/clients.ts';
+import { type MachineContext, waitUntil } from '../context.ts';
+import { ownMember, resumedCluster } from '../supervisor/read-spec.ts';
+import type { RestoreSteps } from './request.ts';
+import type { MachineService } from '../supervisor/service.ts';
+
+export async function startRestored(
+  backup: OpenedBackup,
+  record: MachineRecord,
+  context: MachineContext & { readonly service: MachineService },
+  steps?: RestoreSteps,
+): Promise<void> {
+  const { state, clock, service, report } = context;
+  await installKeys(backup, state);
+  await beginGeneration(state, clock.wallMs());
+  await createStore(join(backup.directory, snapshotName), {
+    directory: state.brain(record.nodeName),
+    datastoreRevision: backup.datastoreRevision,
+    ...ownMember(record),
+  });
+  writeMachineRecord(state, { ...record, initialCluster: resumedCluster(record) });
+  report(`restored revision ${backup.datastoreRevision ?? backup.revision} of ${backup.takenAt}`);
+  await steps?.beforeStart?.();
+  await service.start();
+  await waitUntil(context, () => freeName(backup, record, context).then(() => undefined));
+  await waitUntil(context, () => freeElections(backup, record, context).then(() => undefined));
+  await steps?.afterStart();
+}
+
+function freeElections({ revision }: OpenedBackup, record: MachineRecord, context: MachineContext): Promise<void> {
+  return withClients(context, record, async ({ store }) => {
+    if (store) await revokeRestoredCandidates(store.etcd, revision, context.signal);
+  });
+}
+
+/** A machine that replaces one of the same name takes its place. That machine's key is revoked. */
+function freeName({ revision }: OpenedBackup, record: MachineRecord, context: MachineContext): Promise<void> {
+  const place = nodeIdentityPlace(record.nodeName);
+  return withClients(context, record, async ({ api }) => {
+    const { uid, resourceVersion } = (await unlessNotFound(api.resource(configMaps).get(place)))?.metadata ?? {};
+    if (uid === undefined || Number(resourceVersion) > revision) return;
+    await unlessNotFound(api.resource(nodes).delete({ name: record.nodeName }));
+    await unlessNotFound(api.resource(configMaps).delete(place, { preconditions: { uid } }));
+  });
+}

@@ -1,0 +1,60 @@
+/** `init` or `join` on a machine that is set up. It starts whatever the cluster's condition, and nothing is undone. */
+import { readFileSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { messageOf } from '@flotilla/base';
+import { listMembers } from '../membership/members.ts';
+import { adminCredential } from '../components/node-credential.ts';
+import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
+import { readApiServers, rememberApiServers } from '../../../cluster/src/state/api-servers.ts';
+import { type MachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { authorityHash } from '../trust/cluster-info.ts';
+import { enrollNode } from '../trust/enrollment.ts';
+import { type ClusterClients, findServer, withClients } from '../clients/clients.ts';
+import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+import { isMemberRemoved } from '../supervisor/read-spec.ts';
+import { refuse } from './preflight.ts';
+import { awaitProcesses } from '../supervisor/readiness.ts';
+import type { MachineRequest } from './request.ts';
+import type { MachineService } from '../supervisor/service.ts';
+
+type Resuming = MachineContext & { readonly service: MachineService };
+
+const removedText = 'this server was removed from its cluster: `flotilla leave` cleans it, and it can then join again';
+
+/** A join string adds its servers to those that the machine knows, so that it finds a cluster that has moved. */
+export async function resumeMachine(record: MachineRecord, request: MachineRequest, context: Resuming): Promise<void> {
+  const { state, service, report } = context;
+  const authority = readFileSync(certificateFiles(state.pki, 'ca').certificate, 'utf8');
+  refuse(isMemberRemoved(state, record) ? [removedText] : []);
+  const known = readApiServers(state.apiServers);
+  if (request.type === 'join') {
+    const isOurs = request.join.caHash === authorityHash(authority);
+    refuse(isOurs ? [] : ['this machine belongs to another cluster: `flotilla leave` that one first']);
+    rememberApiServers(state.apiServers, request.join.servers);
+  }
+  const hasChanged = !isDeepStrictEqual(record, requireRecord(state));
+  if (hasChanged) writeMachineRecord(state, record);
+  report(`resuming ${record.role} ${record.nodeName}`);
+  await service.start({ restart: hasChanged || readApiServers(state.apiServers).length > known.length });
+  try {
+    await Promise.all([renewIdentity(request, authority, context), awaitProcesses(context)]);
+  } catch (error) {
+    if ((await service.problem()) !== undefined || context.signal.aborted) throw error;
+    report(`${messageOf(error)}; Flotilla keeps running, and its logs are ${state.log('*')}`);
+  }
+}
+
+/** Enrolls the node again if the cluster rejects its certificate: it has expired, or a restore has lost its identity. */
+async function renewIdentity(request: MachineRequest, authority: string, context: Resuming): Promise<void> {
+  const { state, signal } = context;
+  let server = '';
+  await waitUntil(context, async () => void (server = await findServer(context, requireRecord(state))));
+  const record = requireRecord(state);
+  const { nodeName } = record;
+  const isMember = async ({ store }: ClusterClients) =>
+    !store || (await listMembers(store)).some(({ name }) => name === nodeName);
+  if (record.role === 'server' && !(await withClients(context, record, isMember))) refuse([removedText]);
+  const token = request.type === 'join' && request.join.role === 'worker' ? request.join.token : undefined;
+  const credential = token === undefined ? adminCredential(state) : { token };
+  await enrollNode({ server: `https://${server}`, authority, credential, nodeName, state, signal });
+}

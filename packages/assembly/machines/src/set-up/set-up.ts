@@ -1,0 +1,235 @@
+/**
+ * `flotilla init` and `flotilla join`: check the machine, write its record, start its supervisor, and wait until it works.
+ *
+ * The record is written before anything else, and marked complete after everything else. So a command that fails or is
+ * interrupted knows what to undo, and one that was killed is resumed by the same command or undone by `leave`.
+ */
+import { chmodSync, existsSync, rmSync } from 'node:fs';
+import { nodes } from '@flotilla/api';
+import { OperatingError, messageOf, syncDirectory } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { toolEnvironment } from '@flotilla/linux';
+import { checkRunc } from '@flotilla/runtime';
+import { learnersDue, listMembers, markCandidate } from '../membership/members.ts';
+import { faultTolerance } from '../membership/voters.ts';
+import { checkPodNetwork } from '../system/pod-network.ts';
+import { nodeCredential } from '../../../cluster/src/plan/planning.ts';
+import { type MachineRecord, readMachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { refuseCopyOfHost } from '../../../cluster/src/state/origin.ts';
+import { prepareStateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import { createJoinString } from '../trust/tokens.ts';
+import { type ClusterClients, withClients } from '../clients/clients.ts';
+import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+import { readDatastore, saveDatastore } from '../datastore.ts';
+import { resumedCluster } from '../supervisor/read-spec.ts';
+import { checkInit } from './init.ts';
+import { checkJoin, claimFile, obtainCredentials, withLearner } from './join.ts';
+import { serverLabel, undoSetUp } from './leave.ts';
+import * as preflight from './preflight.ts';
+import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
+import {
+  type InitRequest,
+  type JoinRequest,
+  type MachineRequest,
+  nodeNameOf,
+  resumedRecord,
+  roleOf,
+} from './request.ts';
+import { resumeMachine } from './resume.ts';
+import { type MachineService, stopMachine } from '../supervisor/service.ts';
+
+export interface SetUpOptions extends MachineContext {
+  readonly service: MachineService;
+}
+
+export interface SetUpResult {
+  readonly record: MachineRecord;
+  /** After `init`: the string with which a worker joins. */
+  readonly joinString: string | undefined;
+}
+
+/**
+ * Makes this machine part of a cluster, or resumes one that is. The supervisor keeps running afterwards.
+ * @throws OperatingError whose message names the cause; the machine is then as it was before
+ */
+export async function setUpMachine(request: MachineRequest, options: SetUpOptions): Promise<SetUpResult> {
+  const { state, service } = options;
+  preflight.refuse(preflight.privilegeProblems());
+  const known = readMachineRecord(state);
+  refuseCopyOfHost(state);
+  preflight.refuse([...preflight.toolProblems(), ...service.problems()]);
+  if (known?.isComplete === true) await resumeMachine(await resumedRecord(known, request), request, options);
+  else await setUp(request, known, options);
+  const record = requireRecord(state);
+  return { record, joinString: request.type === 'init' ? await workerJoinString(record, options) : undefined };
+}
+
+async function setUp(request: MachineRequest, known: MachineRecord | undefined, options: SetUpOptions): Promise<void> {
+  const { state, service, signal, report } = options;
+  const earlier = known && (await takeOver(known, request, options));
+  await checkMachine(request, earlier, options);
+  const steps =
+    request.type === 'init' ? await initSteps(request, earlier, options) : await joinSteps(request, earlier, options);
+  signal.throwIfAborted();
+  try {
+    // Its owner has just chosen it, and it holds nothing of ours.
+    if (!earlier && existsSync(state.root)) chmodSync(state.root, 0o700);
+    prepareStateDirectory(state);
+    writeMachineRecord(state, steps.record);
+    await syncDirectory(state.root);
+    await steps.start();
+    await complete(options);
+  } catch (cause) {
+    report(signal.aborted ? 'interrupted; undoing all changes' : 'failed; undoing all changes');
+    await service.remove();
+    const left = await undoSetUp(options);
+    const reason = signal.aborted ? `${request.type} was interrupted` : messageOf(cause);
+    throw new OperatingError('SET_UP_FAILED', `${reason}\n${left ?? 'All changes were undone.'}`, { cause });
+  }
+  await awaitPromotions(options);
+}
+
+/** Stops what an attempt that was killed has left running. */
+async function takeOver(known: MachineRecord, request: MachineRequest, options: SetUpOptions): Promise<MachineRecord> {
+  const command = known.backupId === undefined ? known.origin : 'restore';
+  if (known.origin !== request.type || (request.type === 'init' && known.backupId !== request.backup?.id)) {
+    preflight.refuse([
+      `\`flotilla ${command}\` has not finished here: run it again, or undo it with \`flotilla leave\``,
+    ]);
+  }
+  const record = await resumedRecord(known, request);
+  options.report(`resuming the ${command} that did not finish`);
+  await stopMachine(options);
+  // The processes of a supervisor that was killed are still ending. The checks report a port that stays in use.
+  const ports = [...preflight.portsOf(record.role), ...preflight.memberPorts].filter(
+    ({ protocol }) => protocol === 'tcp',
+  );
+  await Promise.allSettled([waitUntil(options, async () => (await preflight.portProblems(ports))[0], 10_000)]);
+  return record;
+}
+
+async function checkMachine(
+  request: MachineRequest,
+  earlier: MachineRecord | undefined,
+  { state, clock, report }: SetUpOptions,
+): Promise<void> {
+  const runtime = request.runtime ?? earlier?.runtime ?? { type: 'sandbox' };
+  const foundsStore = request.type === 'init' && !request.datastore;
+  const ports = [...preflight.portsOf(roleOf(request)), ...(foundsStore ? preflight.memberPorts : [])];
+  preflight.refuse([
+    ...(earlier ? [] : [...preflight.directoryProblems(state), ...preflight.nameProblems(nodeNameOf(request))]),
+    ...preflight.clockProblems(clock.wallMs()),
+    // The VXLAN device of an earlier attempt may still have its port.
+    ...(await preflight.portProblems(ports.filter(({ protocol }) => !earlier || protocol === 'tcp'))),
+    ...(await preflight.runtimeProblems(runtime)),
+  ]);
+  const warning = runtime.type === 'containerd' ? await checkRunc() : undefined;
+  if (warning !== undefined) report(`warning: ${warning}`);
+}
+
+/** A command that has passed its checks. */
+interface Steps {
+  readonly record: MachineRecord;
+  /** Runs once the record is written. Resolves when the supervisor has been started. */
+  start(): Promise<void>;
+}
+
+async function initSteps(
+  request: InitRequest,
+  earlier: MachineRecord | undefined,
+  options: SetUpOptions,
+): Promise<Steps> {
+  const record = earlier ?? (await checkInit(request, options));
+  return {
+    record,
+    async start() {
+      if (request.backup)
+        return (await import('./restored-start.ts')).startRestored(
+          request.backup,
+          record,
+          options,
+          request.restoreSteps,
+        );
+      if (request.datastore) saveDatastore(options.state, request.datastore);
+      return options.service.start();
+    },
+  };
+}
+
+async function joinSteps(
+  request: JoinRequest,
+  earlier: MachineRecord | undefined,
+  options: SetUpOptions,
+): Promise<Steps> {
+  const { state, service } = options;
+  const checked = await checkJoin(request, options, earlier);
+  return {
+    record: checked.record,
+    async start() {
+      const record = await obtainCredentials(request, checked, options);
+      writeMachineRecord(state, record);
+      if (record.role === 'worker' || readDatastore(state)) return await service.start();
+      await withLearner(record, options, async () => {
+        await service.start();
+        await awaitProcesses(options, ({ component }) => component === 'brain');
+      });
+    },
+  };
+}
+
+async function complete(options: SetUpOptions): Promise<void> {
+  const { state, signal } = options;
+  await awaitProcesses(options);
+  const record = requireRecord(state);
+  await awaitNode(record, options);
+  const node = { kubeconfig: state.kubeconfigOf(nodeCredential), nodeName: record.nodeName, signal };
+  if (record.origin === 'join') options.report(await checkPodNetwork(node));
+  if (record.role === 'server') {
+    const body = { metadata: { labels: { [serverLabel]: '' } } };
+    const label = { type: 'application/merge-patch+json', body } as const;
+    const patch = ({ api }: ClusterClients) => api.resource(nodes).patch({ name: record.nodeName }, label, { signal });
+    await waitUntil(options, async () => void (await withClients(options, record, patch)));
+  }
+  await syncFileSystems(state.root, '/etc');
+  signal.throwIfAborted();
+  writeMachineRecord(state, { ...record, isComplete: true, initialCluster: resumedCluster(record) });
+  await syncDirectory(state.root);
+  rmSync(claimFile, { force: true });
+}
+
+/** Certificates, the unit's link and the CNI configuration are written unsynced, and `leave` needs them after a power loss too. */
+async function syncFileSystems(...paths: readonly string[]): Promise<void> {
+  const { code, stderr } = await runProgram(['sync', '-f', ...paths], { env: toolEnvironment() });
+  if (code !== 0) throw new OperatingError('SYNC_FAILED', stderr.trim());
+}
+
+/** The machine is part of the cluster by now, and promotes its member without this command. */
+async function awaitPromotions(options: SetUpOptions): Promise<void> {
+  const { state, report } = options;
+  const record = requireRecord(state);
+  if (record.role !== 'server') return;
+  const whatIsDue = (): Promise<string | undefined> =>
+    withClients(options, record, async ({ store }) => {
+      if (!store) return undefined;
+      const members = await listMembers(store);
+      const own = members.find(({ name }) => name === record.nodeName);
+      if (own?.isLearner === true) await markCandidate(store, own);
+      const due = await learnersDue(store, members);
+      // A promotion in between leaves none due, and `members` stale.
+      const tolerance = faultTolerance(await listMembers(store));
+      if (due.length > 0 || tolerance !== faultTolerance(members)) return 'the learners have not been promoted';
+      report(tolerance);
+      return undefined;
+    });
+  await waitUntil(options, whatIsDue, 30_000).catch((error: unknown) => report(messageOf(error)));
+}
+
+/** Undefined, with the reason reported, if a resumed cluster does not serve yet. */
+function workerJoinString(record: MachineRecord, options: SetUpOptions): Promise<string | undefined> {
+  return withClients(options, record, ({ api }) => createJoinString({ api, role: 'worker' })).catch(
+    (error: unknown) => {
+      options.report(`no token was created (${messageOf(error)}); \`flotilla token create\` makes one`);
+      return undefined;
+    },
+  );
+}

@@ -1,0 +1,52 @@
+/** Reads the spec of this host from its state directory. */
+import { existsSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { generationNames, ownGeneration } from '../trust/generation.ts';
+import { machinePorts, machineSpec } from '../spec.ts';
+import type { OwnMember } from '../membership/members.ts';
+import { nodeCredential } from '../../../cluster/src/plan/planning.ts';
+import type { ClusterSpec } from '../../../cluster/src/spec.ts';
+import { readApiServers, splitHostPort } from '../../../cluster/src/state/api-servers.ts';
+import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import { overlap } from '../../../cluster/src/ip-routes.ts';
+import { ownAddresses } from '../system/addresses.ts';
+import { readDatastore } from '../datastore.ts';
+
+/** Mirrors and credentials of registries, as k3s has them in /etc/rancher/k3s/registries.yaml. */
+const registriesFile = '/etc/flotilla/registries.yaml';
+
+export async function hostSpec(state: StateDirectory, record: MachineRecord): Promise<ClusterSpec> {
+  const addresses = (await ownAddresses()).map(({ address }) => address);
+  const outer = addresses.filter((address) => !overlap(`${address}/32`, record.settings.podCidr));
+  const spec = machineSpec(record, {
+    stateDirectory: state.root,
+    servers: readApiServers(state.apiServers).map((server) => splitHostPort(server).host),
+    ownNames: [hostname().toLowerCase(), ...outer, ...generationNames(ownGeneration(state))].filter((name) =>
+      /^[a-z0-9.-]+$/.test(name),
+    ),
+    datastore: readDatastore(state),
+  });
+  return existsSync(registriesFile) ? { ...spec, images: { fallback: false, registries: registriesFile } } : spec;
+}
+
+export function ownMember({ nodeName, address }: Pick<MachineRecord, 'nodeName' | 'address'>): OwnMember {
+  return { name: nodeName, peerUrl: `https://${address}:${machinePorts.storePeers}` };
+}
+
+/** The `--initial-cluster` of a member that has data. Its data says who the others are; without any it refuses to start. */
+export function resumedCluster(record: Pick<MachineRecord, 'nodeName' | 'address'>): string {
+  const { name, peerUrl } = ownMember(record);
+  return `${name}=${peerUrl}`;
+}
+
+/** True once the member has learned that it was removed from the store. */
+export function isMemberRemoved(state: StateDirectory, { nodeName }: MachineRecord): boolean {
+  return existsSync(join(state.brain(nodeName), 'removed'));
+}
+
+/** False as long as no agent has started, and so nothing has changed the machine's network or run a pod. */
+export function hasNodeRun(state: StateDirectory): boolean {
+  return existsSync(state.kubeconfigOf(nodeCredential));
+}

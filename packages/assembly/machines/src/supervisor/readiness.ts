@@ -1,0 +1,61 @@
+/** Waits for a host's processes and its node, through `running.json` and the API: the supervisor may be another process. */
+import { readFileSync } from 'node:fs';
+import { OperatingError, isRecord } from '@flotilla/base';
+import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { type RunningProcess, readRunning } from '../../../cluster/src/state/running-file.ts';
+import { withNodeClient } from '../clients/clients.ts';
+import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+import { findNode, whyNotReady } from '../../../cluster/src/node-lifecycle/drain.ts';
+import type { MachineService } from './service.ts';
+import { processTitle } from './supervisor.ts';
+
+type Waiting = MachineContext & { readonly service: Pick<MachineService, 'problem'> };
+
+/** A process that has exited this often has a problem that waiting won't fix. */
+const maxExits = 3;
+
+/**
+ * @param isAwaited Default: all processes.
+ * @throws OperatingError `NOT_READY`, `COMPONENT_FAILED`, with what the process last said
+ */
+export async function awaitProcesses(
+  context: Waiting,
+  isAwaited?: (process: RunningProcess) => boolean,
+): Promise<void> {
+  const { state, service } = context;
+  const record = requireRecord(state);
+  let failure: string | undefined;
+  await waitUntil(context, async () => {
+    const running = readRunning(state.running);
+    const all = running?.processes ?? [];
+    const crashing = all.find((one) => one.state !== 'ready' && one.restarts >= maxExits);
+    failure = crashing ? `${processTitle(record, crashing.name)} ${crashing.lastExit}` : await service.problem();
+    const awaited = isAwaited ? all.filter(isAwaited) : all;
+    const waiting = awaited.find((one) => one.state !== 'ready');
+    const isDone = isAwaited ? awaited.length > 0 && !waiting : running?.ready === true;
+    if (failure !== undefined || isDone) return undefined;
+    if (!waiting) return 'the supervisor has not started';
+    return `${processTitle(record, waiting.name)} is not ready${lastWarning(context, waiting)}`;
+  });
+  if (failure !== undefined) throw new OperatingError('COMPONENT_FAILED', failure);
+}
+
+/** The logs are removed with a failed set-up, so the message must carry their gist. */
+function lastWarning({ state }: MachineContext, { name, component }: RunningProcess): string {
+  const busiest = { agent: requireRecord(state).nodeName, 'control-plane': 'apiserver' }[component] ?? name;
+  const lines = [busiest, name].flatMap((one) =>
+    readFileSync(state.log(one), { encoding: 'utf8', flag: 'a+' }).split('\n'),
+  );
+  const line = lines.findLast((one) => /^\{"level":"(warn|error)".*\}$/.test(one));
+  const entry: unknown = JSON.parse(line ?? 'null');
+  if (!isRecord(entry)) return '';
+  return `: ${[entry['msg'], entry['reason'] ?? entry['error']].filter((part) => typeof part === 'string').join(': ')}`;
+}
+
+export async function awaitNode(record: MachineRecord, context: MachineContext): Promise<void> {
+  const { nodeName } = record;
+  await waitUntil(context, () =>
+    withNodeClient(context, record, async (api) => whyNotReady(await findNode(api, nodeName, context.signal))),
+  );
+  context.report(`node ${nodeName} is Ready`);
+}

@@ -1,0 +1,97 @@
+/** The two ways to keep a host's supervisor running: in this process, or as a systemd unit. */
+import { existsSync } from 'node:fs';
+import { codeOf, messageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
+import { stopNodePods } from './stop-node-pods.ts';
+import type { PodWait } from '../../../cluster/src/node-lifecycle/pod-shutdown.ts';
+import { processIdentity } from '../../../cluster/src/state/process-identity.ts';
+import { readRunning } from '../../../cluster/src/state/running-file.ts';
+import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
+import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+import { refuseIfRunning, runMachine } from './supervisor.ts';
+import { hasUnit, removeUnits, unitFile, unitName, unitText } from '../system/systemd-units.ts';
+
+export interface MachineService {
+  /** Problems that would keep it from starting, a sentence each. */
+  problems(): readonly string[];
+  /** Starts the supervisor from the machine's record, and returns without waiting for its processes. */
+  start(options?: { /** Whether a unit that runs is restarted. */ readonly restart: boolean }): Promise<void>;
+  /** Says why the supervisor has ended, if it has. */
+  problem(): Promise<string | undefined>;
+  /** Stops the supervisor for good. Pods keep running. */
+  remove(): Promise<void>;
+  /** Settles when this process has nothing left to supervise: at once for a unit. */
+  ended(): Promise<void>;
+}
+
+/** The supervisor runs until the context's signal is aborted. */
+export function foregroundService(context: MachineContext): MachineService {
+  const removing = new AbortController();
+  let running = Promise.resolve();
+  let problem: string | undefined;
+  return {
+    problems: () => [],
+    start() {
+      refuseIfRunning(context.state);
+      running = runMachine({ ...context, signal: AbortSignal.any([context.signal, removing.signal]) });
+      running.catch((error: unknown) => (problem = messageOf(error)));
+      return Promise.resolve();
+    },
+    problem: () => Promise.resolve(problem),
+    async remove() {
+      removing.abort();
+      await Promise.allSettled([running]);
+    },
+    ended: () => running,
+  };
+}
+
+export function systemdService(context: MachineContext): MachineService {
+  const { state, report } = context;
+  return {
+    problems() {
+      if (!hasSystemd())
+        return ['systemd does not run this machine: add --foreground, and let your init system run that'];
+      const isForeign = existsSync(unitFile) && !hasUnit(state);
+      return isForeign ? [`${unitFile} runs another state directory: \`flotilla leave\` that one first`] : [];
+    },
+    async start({ restart } = { restart: false }) {
+      if (!hasUnit(state)) refuseIfRunning(state);
+      replaceFile(unitFile, unitText(state), { mode: 0o644, flush: true });
+      await systemctl('daemon-reload');
+      await systemctl('enable', unitName);
+      await systemctl(restart ? 'restart' : 'start', unitName);
+      report(`${unitName} is enabled and started`);
+    },
+    async problem() {
+      const subState = await systemctl('show', '--value', '--property=SubState', unitName);
+      if (!['auto-restart', 'failed'].includes(subState)) return undefined;
+      const journal = ['journalctl', '--identifier=flotilla', '--lines=1', '--output=cat'];
+      return `${unitName} has failed: ${(await runProgram(journal, { env: toolEnvironment() })).stdout.trim()}`;
+    },
+    remove: () => stopMachine(context),
+    ended: () => Promise.resolve(),
+  };
+}
+
+/** Stops the machine's pods gracefully. @throws OperatingError `NOT_A_MACHINE`, and what `stopNodePods` throws */
+export async function stopMachinePods(state: StateDirectory, wait: PodWait): Promise<void> {
+  await stopNodePods(state, requireRecord(state).nodeName, wait);
+}
+
+/** Stops the supervisor of a state directory, however it was started, and removes its units. */
+export async function stopMachine({ state, clock }: Pick<MachineContext, 'state' | 'clock'>): Promise<void> {
+  if (hasUnit(state)) await removeUnits();
+  const running = readRunning(state.running);
+  if (!running) return;
+  const { pid, identity } = running;
+  try {
+    process.kill(pid, 'SIGTERM');
+  } catch (error) {
+    if (codeOf(error) !== 'ESRCH') throw error;
+  }
+  const stillRuns = () =>
+    Promise.resolve(processIdentity(pid) === identity ? `the supervisor (process ${pid}) has not stopped` : undefined);
+  await waitUntil({ clock, signal: new AbortController().signal }, stillRuns);
+}

@@ -1,0 +1,91 @@
+/** The pod network of a host, as `join` and `leave` see it: a check that it works, and its removal. */
+import { rmSync } from 'node:fs';
+import { type Node, internalAddressOf, isReady, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
+import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { type Dial, OperatingError, sleep, systemClock } from '@flotilla/base';
+import { createSocketFactory } from '@flotilla/linux';
+import { answersProbe, cniConfigFile, probeNamespace, removeMachineNetwork } from '@flotilla/network';
+import { cniDirectory, dataPlanePorts, policiesLoadedFile } from '../requirements.ts';
+
+export interface PodNetworkCheck {
+  /** Path of the node's kubeconfig. */
+  readonly kubeconfig: string;
+  readonly nodeName: string;
+  readonly signal: AbortSignal;
+}
+
+/** Long enough for the other nodes to add their routes, and for one that has just died to become NotReady. */
+const timeoutMs = 15_000;
+const apiTimeoutMs = 90_000;
+const retryMs = 100;
+
+/**
+ * Sends a packet from this node's probe namespace to that of every other Ready node, and awaits the answer. Both are wired like pods,
+ * and need no image. Call it when the node is Ready.
+ * @returns a line for the user
+ * @throws OperatingError `POD_NETWORK_BLOCKED`, which names the nodes and the port
+ */
+export async function checkPodNetwork({ kubeconfig, nodeName, signal }: PodNetworkCheck): Promise<string> {
+  const foreign = cniConfigFile(cniDirectory);
+  if (foreign !== undefined) return `the pod network is left to the CNI plugins of ${foreign}, and was not checked`;
+  const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
+  const sockets = createSocketFactory([`--net=/run/netns/${probeNamespace}`]);
+  // A slow API server must not make the port look blocked, so only the probes count.
+  let probedMs = 0;
+  try {
+    for (;;) {
+      const peers = (await listNodes(client, signal)).filter(
+        (node) => node.metadata.name !== nodeName && isReadyHost(node),
+      );
+      if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
+      const startMs = systemClock.monotonicMs();
+      const silent = await silentAmong(peers, sockets.dial);
+      probedMs += systemClock.monotonicMs() - startMs + retryMs;
+      if (silent.length === 0) return `pods reach the pods of ${peers.map(({ metadata }) => metadata.name).join(', ')}`;
+      if (probedMs > timeoutMs) throw blocked(nodeName, silent);
+      await sleep(systemClock, retryMs, signal);
+    }
+  } finally {
+    sockets.close();
+    client.close();
+  }
+}
+
+/** The API load balancer may be changing its server, and a server that has just started may not be ready. */
+async function listNodes(client: ApiClient, signal: AbortSignal): Promise<readonly Node[]> {
+  const deadlineMs = systemClock.monotonicMs() + apiTimeoutMs;
+  for (;;) {
+    try {
+      return (await client.resource(nodes).list({ signal })).items;
+    } catch (error) {
+      if (signal.aborted || systemClock.monotonicMs() > deadlineMs) throw error;
+    }
+    await sleep(systemClock, retryMs, signal);
+  }
+}
+
+/** A node that kubeadm joined has Kubernetes' kubelet, and no probe namespace. */
+function isReadyHost(node: Node): boolean {
+  return isReady(node) && node.status?.nodeInfo?.kubeletVersion.includes('+flotilla') === true;
+}
+
+async function silentAmong(peers: readonly Node[], dial: Dial): Promise<readonly Node[]> {
+  const answers = await Promise.all(
+    peers.map(({ spec }) => answersProbe(probeAddressIn(spec.podCIDRs) ?? '', dial, systemClock)),
+  );
+  return peers.filter((_, i) => !answers[i]);
+}
+
+function blocked(nodeName: string, silent: readonly Node[]): OperatingError {
+  const names = silent.map((node) => `${node.metadata.name} (${internalAddressOf(node)})`).join(', ');
+  return new OperatingError(
+    'POD_NETWORK_BLOCKED',
+    `pods on ${nodeName} do not reach pods on ${names}: open UDP port ${dataPlanePorts.vxlan} (VXLAN) between the machines, in both directions`,
+  );
+}
+
+/** Removes all that the node added to the machine's network. Call it after the agent and the pods have ended. Idempotent. */
+export async function cleanNodeNetwork(): Promise<void> {
+  await removeMachineNetwork(cniDirectory);
+  for (const file of [nodeVolumesPath, policiesLoadedFile]) rmSync(file, { force: true });
+}

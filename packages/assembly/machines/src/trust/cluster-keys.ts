@@ -1,0 +1,55 @@
+/** A joining server's half of the exchange of its token for the cluster's keys. */
+import { randomBytes } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { join as joinPath } from 'node:path';
+import { serverTokens } from '@flotilla/api';
+import { OperatingError } from '@flotilla/base';
+import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import type { ClusterInfo } from './cluster-info.ts';
+import { tokenRejected } from './discovery.ts';
+import { nameTaken } from './enrollment.ts';
+import { httpsCall } from './https-call.ts';
+import type { JoinString } from './join-string.ts';
+import { clusterKeyFiles, writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
+
+export interface KeysRequest extends ClusterInfo {
+  readonly join: JoinString;
+  readonly nodeName: string;
+  readonly state: StateDirectory;
+  /** Holds the claim to which the token is bound. It is created if needed. Default: one in `state.pki`. */
+  readonly claimFile?: string;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Exchanges a server token for the cluster's keys, and writes them into `state.pki`. The token is then bound to the
+ * claim: as long as that stays, the call can be repeated.
+ * @throws OperatingError `TOKEN_REJECTED`, `NODE_NAME_TAKEN`, `KEYS_UNAVAILABLE`
+ */
+export async function fetchClusterKeys({
+  server,
+  authority,
+  join,
+  nodeName,
+  state,
+  claimFile = joinPath(state.pki, 'server-token.claim'),
+  signal,
+}: KeysRequest): Promise<void> {
+  const file = (name: string): string => joinPath(state.pki, name);
+  if (existsSync(file('ca.key')) && readFileSync(file('ca.crt'), 'utf8') === authority) return;
+  if (!existsSync(claimFile)) await writeKeyFile(claimFile, randomBytes(32).toString('hex'));
+  const post = { token: join.token, body: { node: nodeName, claim: readFileSync(claimFile, 'utf8') } };
+  const { status, body } = await httpsCall({ url: server + serverTokens.path, authority, post, signal });
+  if (status === 401) throw tokenRejected();
+  if (status === 409) throw nameTaken(nodeName);
+  if (status === 403) {
+    const advice = 'a server token admits one machine: run `flotilla token create --role server` for another';
+    throw new OperatingError('TOKEN_REJECTED', `${String(body['message'])}; ${advice}`);
+  }
+  if (status !== 200)
+    throw new OperatingError('KEYS_UNAVAILABLE', `${server} answers ${status}: ${String(body['message'])}`);
+  for (const name of clusterKeyFiles) {
+    const text = body[name];
+    if (typeof text === 'string') await writeKeyFile(file(name), text);
+  }
+}

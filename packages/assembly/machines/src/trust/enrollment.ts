@@ -1,0 +1,130 @@
+/** The beginning and the end of a node's identity (docs/decisions/node-identity.md). */
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { configMaps, isReason, nodeIdentityPlace, nodes } from '@flotilla/api';
+import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, codeOf, messageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { makeKey } from '@flotilla/base/certificate-signing-request';
+import { clientCertificate, readPair, requestCertificate, servingCertificate } from '@flotilla/kubelet';
+import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import type { ClusterInfo } from './cluster-info.ts';
+import { tokenRejected } from './discovery.ts';
+import { writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
+
+type Credential = { readonly token: string } | { readonly cert: string; readonly key: string };
+
+export interface Enrollment extends ClusterInfo {
+  /** A worker's token, or on a server the administrator's certificate and key, as PEM. */
+  readonly credential: Credential;
+  readonly nodeName: string;
+  readonly state: StateDirectory;
+  readonly signal: AbortSignal;
+}
+
+const approvalTimeoutMs = 60_000;
+const revokeAttempts = 4;
+const revokePauseMs = 200;
+
+/**
+ * Binds the node's name to a key, and leaves key and certificate in `nodes/NAME/pki/kubelet-client-current.pem`. Does
+ * nothing if the API server accepts the certificate that is there. The key is on disk before it is bound, so the call
+ * can be repeated after any interruption.
+ * @throws OperatingError `NODE_NAME_TAKEN`, `TOKEN_REJECTED`, `CERTIFICATE_DENIED`, `NOT_APPROVED`, `API_UNREACHABLE`
+ */
+export async function enrollNode(enrollment: Enrollment): Promise<void> {
+  const { nodeName, state, credential, signal } = enrollment;
+  const place = { nodeName, directory: join(state.node(nodeName), 'pki') };
+  const wanted = clientCertificate(place);
+  const present = readPair(wanted.file);
+  const isRegistered = async (client: ApiClient): Promise<boolean> =>
+    (await unlessNotFound(client.resource(nodes).get({ name: nodeName }, { signal }))) !== undefined;
+  if (
+    present &&
+    (await isAccepted(withClient(enrollment, { cert: present.certificate, key: present.key }, isRegistered)))
+  )
+    return;
+
+  const keyFile = join(place.directory, 'kubelet-client.key.tmp');
+  const obtain = async (client: ApiClient): Promise<void> => {
+    // An expired certificate is renewed for the key that is still bound. A removed node's key is never used again.
+    const boundKey = present && (await isRegistered(client)) ? keyIn(present.key) : undefined;
+    if (boundKey === undefined && !existsSync(keyFile)) {
+      rmSync(servingCertificate(place, []).file, { force: true });
+      await writeKeyFile(keyFile, makeKey());
+    }
+    const key = boundKey ?? readFileSync(keyFile, 'utf8');
+    const limited = AbortSignal.any([signal, timeoutSignal(approvalTimeoutMs)]);
+    const { certificate } = await requestCertificate(client, { ...wanted, key }, limited);
+    await writeKeyFile(wanted.file, certificate + key);
+    rmSync(keyFile, { force: true });
+  };
+  await withClient(enrollment, credential, obtain).catch((error: unknown) => {
+    signal.throwIfAborted();
+    throw explained(error, enrollment);
+  });
+}
+
+function keyIn(pem: string): string | undefined {
+  return /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*-----END [A-Z ]*PRIVATE KEY-----\n/.exec(pem)?.[0];
+}
+
+function explained(error: unknown, { nodeName, credential }: Enrollment): unknown {
+  if (isReason(error, 'Unauthorized') && 'token' in credential) return tokenRejected();
+  if (codeOf(error) === 'CERTIFICATE_DENIED' && messageOf(error).includes('NodeNameTaken')) return nameTaken(nodeName);
+  if (codeOf(error) !== 'ABORTED') return error;
+  return new OperatingError(
+    'NOT_APPROVED',
+    "the node's certificate was not issued in time: see `flotilla status` and `kubectl get csr`",
+  );
+}
+
+export function nameTaken(name: string): OperatingError {
+  const advice = `choose another with --node-name, or, if that machine is gone, run \`flotilla node remove ${name}\` on a server`;
+  return new OperatingError('NODE_NAME_TAKEN', `the node name "${name}" is taken: ${advice}`);
+}
+
+async function withClient<T>(
+  { server, authority }: ClusterInfo,
+  credential: Credential,
+  use: (client: ApiClient) => Promise<T>,
+): Promise<T> {
+  const access =
+    'token' in credential ? { tls: { ca: authority }, ...credential } : { tls: { ca: authority, ...credential } };
+  const client = createApiClient({ transport: 'rest', server, ...access });
+  try {
+    return await use(client);
+  } finally {
+    client.close();
+  }
+}
+
+/** False if the API server rejects the call's credential. */
+async function isAccepted(call: Promise<unknown>): Promise<boolean> {
+  try {
+    await call;
+    return true;
+  } catch (error) {
+    if (isReason(error, 'Unauthorized')) return false;
+    throw error;
+  }
+}
+
+/** Deletes a Node and its identity, if they exist. Its keys are refused from then on, and its name is free. */
+export async function revokeNode(api: ApiClient, name: string): Promise<void> {
+  await unlessNotFound(api.resource(nodes).delete({ name }));
+  await unlessNotFound(api.resource(configMaps).delete(nodeIdentityPlace(name)));
+}
+
+/** Like `revokeNode`, with the node's own credential, whose rejection is then the sign of success. */
+export async function revokeOwnNode(api: ApiClient, name: string): Promise<void> {
+  // The API server closes all the node's connections, perhaps before it has responded. A retry may pick another of them.
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await isAccepted(revokeNode(api, name));
+      return;
+    } catch (error) {
+      if (!isUnreachable(error) || attempt === revokeAttempts) throw error;
+      await sleep(systemClock, revokePauseMs);
+    }
+  }
+}

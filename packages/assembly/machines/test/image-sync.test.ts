@@ -1,0 +1,47 @@
+/** A server deletes its copy of a shared image only if someone has taken the image off the list. */
+import { join } from 'node:path';
+import type { ConfigMap } from '@flotilla/api';
+import { systemClock } from '@flotilla/base';
+import { openImageLibrary } from '@flotilla/oci';
+import { tarOf, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import t from 'tap';
+import { findWithdrawnDigests, syncImages } from '../dist/components/image-sync.js';
+
+const [one, two] = [`sha256:${'1'.repeat(64)}`, `sha256:${'2'.repeat(64)}`];
+
+function list(revision: number, digests: readonly string[], uid = 'first'): ConfigMap {
+  const entries = digests.map(
+    (digest, i) => [i, JSON.stringify({ name: 'app', digest, id: digest, size: 1 })] as const,
+  );
+  const metadata = { name: 'images', uid, resourceVersion: String(revision) };
+  return { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: Object.fromEntries(entries) };
+}
+
+void t.test('only a later version of the same list withdraws an image', async (t) => {
+  const cases = [
+    ['the image is removed', list(6, []), [one]],
+    ['its tag is loaded again', list(6, [two]), [one]],
+    ['another image is added', list(6, [one, two]), []],
+    ['the store is restored to an earlier time', list(4, []), []],
+    ['the list is created anew', list(6, [two], 'second'), []],
+  ] as const;
+  for (const [title, current, expected] of cases)
+    t.same(findWithdrawnDigests(list(5, [one]), current), expected, title);
+});
+
+void t.test('an image that is merely unlisted is kept, and a withdrawn one is deleted', async (t) => {
+  const root = temporaryDirectory(t);
+  const [directory, archive] = [join(root, 'images'), join(root, 'image.tar')];
+  const library = openImageLibrary({ directory, clock: systemClock });
+  t.teardown(() => library.close());
+  await writeImageArchive(archive, [{ name: 'app:1', layers: [await tarOf([{ name: 'file', text: 'app' }])] }]);
+  await library.load(archive);
+  const storedDigests = () => library.store.list().map(({ manifest }) => manifest);
+  const digests = storedDigests();
+  const tomorrow = { ...systemClock, wallMs: () => systemClock.wallMs() + 86_400_000 };
+  const options = { directory, kubeconfig: '', serversFile: '', clock: tomorrow, signal: new AbortController().signal };
+  await syncImages({ listed: [], withdrawn: new Set() }, options);
+  t.equal(storedDigests().length, 1);
+  await syncImages({ listed: [], withdrawn: new Set(digests) }, options);
+  t.same(storedDigests(), []);
+});

@@ -1,0 +1,113 @@
+/** The control plane of `flotilla init` with its planned options, in this process, on loopback and without a node. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type ApiClient, type ApiClientOptions, createApiClient } from '@flotilla/api-client';
+import { type EndStep, endAll, silentLogger, systemClock } from '@flotilla/base';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
+import { type AdminClients, type Shared, provided, startComponent } from '../../../cluster/dist/manager/component.js';
+import { machineSpec } from '../../dist/spec.js';
+import { loadComponent, planComponents } from '../../../cluster/dist/plan/catalog.js';
+import type { ClusterSpec } from '../../../cluster/dist/spec.js';
+import { type MachineRecord, writeMachineRecord } from '../../../cluster/dist/state/machine-record.js';
+import { type StateDirectory, makeStateDirectory, stateDirectoryAt } from '../../../cluster/dist/state/state-directory.js';
+
+export type Credential = { readonly token: string } | { readonly cert: string; readonly key: string };
+
+export interface LoneServer {
+  /** `https://host:port` */
+  readonly server: string;
+  /** The cluster's CA, as PEM. */
+  readonly authority: string;
+  readonly state: StateDirectory;
+  readonly admin: AdminClients;
+  /** An empty state directory, for a machine that joins. */
+  newState(): StateDirectory;
+  client(credential: Credential, transport?: ApiClientOptions['transport']): ApiClient;
+  close(): Promise<void>;
+}
+
+const address = '127.0.0.1';
+const kinds = [
+  'member-certificates',
+  'certificates',
+  'kubeconfigs',
+  'brain',
+  'apiserver',
+  'admin',
+  'join-objects',
+  'controllers',
+];
+
+export async function startLoneServer(): Promise<LoneServer> {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-trust-'));
+  const newState = (): StateDirectory => stateDirectoryAt(mkdtempSync(join(directory, 'machine-')));
+  const state = newState();
+  makeStateDirectory(state);
+  const port = await reservePort();
+  const plans = planComponents(await specOf(state, port));
+  const cleanups: EndStep[] = [() => rmSync(directory, { recursive: true, force: true })];
+  let shared: Shared = {};
+  for (const plan of kinds.flatMap((kind) => plans.filter((one) => one.kind === kind))) {
+    const context = { env: {}, clock: systemClock, logger: () => silentLogger, shared };
+    const started = await startComponent(await loadComponent(plan.kind), plan, context);
+    shared = { ...shared, ...started.shared };
+    cleanups.unshift(() => started.close?.());
+  }
+  const server = `https://${address}:${port}`;
+  const authority = readFileSync(join(state.pki, 'ca.crt'), 'utf8');
+  return {
+    server,
+    authority,
+    state,
+    admin: provided(shared.admin, "the administrator's client"),
+    newState,
+    client(credential, transport = 'rest') {
+      const access =
+        'token' in credential ? { tls: { ca: authority }, ...credential } : { tls: { ca: authority, ...credential } };
+      const client = createApiClient({ transport, grpcEngine: 'builtin', server, ...access });
+      cleanups.unshift(() => client.close());
+      return client;
+    },
+    close: () => endAll(cleanups),
+  };
+}
+
+async function specOf(state: StateDirectory, port: number): Promise<ClusterSpec> {
+  const settings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
+  const record: MachineRecord = {
+    role: 'server',
+    origin: 'init',
+    isComplete: true,
+    nodeName: 'server',
+    address,
+    interface: 'lo',
+    tlsSans: [],
+    runtime: { type: 'sandbox' },
+    settings,
+  };
+  // The controllers read the record to learn whether they have other replicas.
+  writeMachineRecord(state, record);
+  const spec = machineSpec(record, {
+    stateDirectory: state.root,
+    servers: [],
+    ownNames: [],
+    datastore: undefined,
+  });
+  const server = {
+    member: { name: 'server', clientPort: await reservePort(), peerPort: await reservePort() },
+    apiServer: { name: 'apiserver', port },
+    controllers: { name: 'controllers' },
+  };
+  return {
+    ...spec,
+    // There is no load balancer: the components call the API server itself.
+    machines: [{ name: 'server', address, server, host: { apiPort: port, otherServers: [] } }],
+    apiServer: { ...spec.apiServer, options: { 'bind-address': address } },
+    controllers: [
+      'serviceaccount-controller',
+      ...['approving', 'signing'].map((part) => `certificatesigningrequest-${part}-controller`),
+    ],
+    supervision: { processes: 'one', restart: false, logFiles: false },
+  };
+}
