@@ -3,7 +3,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
-import { openBuildSandbox } from '@flotilla/cluster/build-sandbox';
+import { openBuildSandbox } from '@flotilla/local-cluster/build-sandbox';
 import { removeTree } from '@flotilla/linux';
 import { openImageLibrary } from '@flotilla/oci';
 import { type BuildRequest, build } from '@flotilla/oci/build';

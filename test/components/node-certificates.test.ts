@@ -16,7 +16,7 @@ import {
 import { type ApiClient, createInformer, createRenewableClient, kubeconfigOf } from '@flotilla/api-client';
 import { createTaskGroup, silentLogger, systemClock } from '@flotilla/base';
 import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
-import { loadComponent, startComponent } from '@flotilla/cluster';
+import { standardComponents, startComponent } from '@flotilla/cluster';
 import { startControllers } from '@flotilla/controllers';
 import t from 'tap';
 import { startTestApiServer } from './api-server.ts';
@@ -96,7 +96,7 @@ t.test('a machine joins with a bootstrap token, and comes and serves with certif
   });
   writeFileSync(bootstrap ?? '', JSON.stringify(content));
   writeFileSync(ca ?? '', authority.certificate);
-  const component = await loadComponent('kubelet');
+  const component = await standardComponents.kubelet.load();
   const startKubelet = () =>
     startComponent(
       component,

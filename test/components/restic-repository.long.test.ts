@@ -10,7 +10,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { systemClock } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import * as backups from '@flotilla/cluster/backups';
+import * as backups from '@flotilla/machines/backups';
 import t, { type Test } from 'tap';
 import { makeRepositoryKeyCheap } from '../e2e/support/restic.ts';
 import { missingTools } from '../e2e/support/tools.ts';

@@ -15,8 +15,8 @@ import { createRequire } from 'node:module';
 import { basename } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { readScript } from '@flotilla/base/child-process';
-import { catalog } from '@flotilla/cluster';
 import { daemons } from '@flotilla/cluster/daemon';
+import { machineCatalog } from '@flotilla/machines';
 import { build } from 'esbuild';
 import { typeLibraries, writeEntryTypes } from './entry-types.js';
 import { licensesOf } from './licenses.js';
@@ -139,9 +139,14 @@ const signed = {
   },
 };
 
-/** The catalog and the command line load their parts lazily. */
+/** The catalogs and the command line load their parts lazily. */
 const lazyImporters = [
-  ...['assembly/cluster/dist/plan/catalog.js', 'assembly/cluster/dist/plan/addons.js'],
+  ...[
+    'assembly/cluster/dist/plan/standard-components.js',
+    'assembly/cluster/dist/plan/addons.js',
+    'assembly/local-cluster/dist/plan/catalog.js',
+    'assembly/machines/dist/plan/catalog.js',
+  ],
   ...readdirSync(`${root}packages/cli/src`, { recursive: true }).map(
     (path) => `cli/dist/${path.replaceAll('\\', '/').replace(/[.]ts$/, '.js')}`,
   ),
@@ -261,7 +266,7 @@ const program = { ...kept, entryPoints: { program: main } };
 const clusterScript = {
   ...kept,
   entryPoints: { 'cluster-script': 'packages/sdk/dist/test-cluster/cluster-script.js' },
-  plugins: [onlyImports((path) => !/[/](worker[/]|gateway[/]|brain[.]js$)/.test(path)), ...kept.plugins],
+  plugins: [onlyImports((path) => !/[/](node[/](?!nodes[.])|brain[.]js$)/.test(path)), ...kept.plugins],
 };
 /** The page for browsers, which the API server serves. */
 const dashboard = {
@@ -309,12 +314,12 @@ if (isComplete) {
 rmSync(outdir, { recursive: true, force: true });
 renameSync(`${outdir}.new`, outdir);
 
-/** Whether a process of a host may load this module of the catalog. It may, unless the module's entry names another process. */
+/** Whether a process of a machine runs a component of this module. */
 function isComponentOf(process, path) {
-  const owners = catalog
-    .filter(({ load }) => String(load).includes(path))
-    .map(({ kind, group, summary }) => group ?? (summary === undefined ? 'supervisor' : kind));
-  return path.includes('/components/') && (owners.length === 0 || owners.includes(process));
+  return machineCatalog.entries.some(
+    ({ kind, group, summary, load }) =>
+      String(load).includes(path) && process === (group ?? (summary === undefined ? 'supervisor' : kind)),
+  );
 }
 
 /** Leaves out the components and commands that the catalog and the command line load lazily, except those that `isNeeded`. */

@@ -26,7 +26,7 @@ async function main(): Promise<number> {
   if (daemon) return wantsHelp ? printHelp(daemon) : runDaemon(daemon.kind, await daemon.load(), rest);
   // A host's supervisor passes these words to children of its own.
   if ((word === 'control-plane' || word === 'agent') && process.send) {
-    const { processGroup } = await import('@flotilla/cluster/process-group');
+    const { processGroup } = await import('@flotilla/machines/process-group');
     return runDaemon(word, processGroup(word), rest);
   }
   // `startCluster` passes this word to a child of its own; people can't use it.

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isFullSize } from '@flotilla/base/test/support/test-run';
-import { machineTimings } from '@flotilla/cluster';
+import { machineTimings } from '@flotilla/machines';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { skipWithout } from '../../tools/programs.ts';

@@ -1,4 +1,4 @@
-/** The security properties that need real machines. `packages/assembly/cluster/test/trust.test.ts` has the attacks on the API. */
+/** The security properties that need real machines. `packages/assembly/machines/test/trust.test.ts` has the attacks on the API. */
 import { isFullSize } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';

@@ -4,7 +4,7 @@ import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 
 /** An entry of `ip -json route`. */
-export interface Route {
+export interface IpRoute {
   readonly dst: string;
   readonly type?: string;
   readonly dev?: string;
@@ -13,7 +13,7 @@ export interface Route {
 }
 
 /** @returns nothing if the command fails, as `route get` does without a route */
-export async function ip<T>(...args: readonly string[]): Promise<readonly T[]> {
+export async function queryIp<T>(...args: readonly string[]): Promise<readonly T[]> {
   const { code, stdout } = await runProgram(['ip', '-json', '-4', ...args], { env: toolEnvironment() });
   return code === 0 && stdout.trim() !== '' ? (JSON.parse(stdout) as readonly T[]) : [];
 }
@@ -21,7 +21,7 @@ export async function ip<T>(...args: readonly string[]): Promise<readonly T[]> {
 /** The CIDRs to which this machine has routes, in any table: VPNs use their own. Default routes, also split ones, are left out. */
 export async function routedNetworks(): Promise<readonly string[]> {
   // Without `ip` there is no sandbox either, and so no range that could hide a network.
-  const routes = await ip<Route>('route', 'show', 'table', 'all').catch(() => []);
+  const routes = await queryIp<IpRoute>('route', 'show', 'table', 'all').catch(() => []);
   return routes
     .filter(({ type }) => type === undefined || type === 'local')
     .map(({ dst }) => (dst.includes('/') ? dst : `${dst}/32`))
@@ -29,7 +29,7 @@ export async function routedNetworks(): Promise<readonly string[]> {
 }
 
 /** False if one of them is not an IPv4 CIDR. */
-export function overlap(a: string, b: string): boolean {
+export function cidrsOverlap(a: string, b: string): boolean {
   const [first, second] = [parseIpv4Range(a), parseIpv4Range(b)];
   if (!first || !second) return false;
   return first.first < second.first + second.size && second.first < first.first + first.size;

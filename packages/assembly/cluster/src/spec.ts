@@ -1,6 +1,7 @@
 /**
  * The cluster spec: the machines of a cluster, their roles, and the settings that they share. It is plain data.
- * `up`, `init`, `join`, `startCluster` and `envtest` each write one; `planComponents` derives all the rest.
+ * `up`, `init`, `join`, `startCluster` and `envtest` each write one; `planComponents` derives all the rest. A kind of
+ * cluster that has components of its own extends the spec with their settings.
  */
 import type { Taint } from '@flotilla/api';
 import type { ApiServerFlags } from '@flotilla/apiserver';
@@ -10,11 +11,8 @@ export interface ClusterSpec {
   readonly name: string;
   /** Absolute path of the cluster's state directory. */
   readonly stateDirectory: string;
-  /** The context in the administrator's kubeconfig of a local cluster. Default: `name`. */
-  readonly contextName?: string;
   /** The name with which the cluster began: its directory may have been renamed since. Default: `name`. */
   readonly firstName?: string | undefined;
-  /** The first machine issues the credentials. */
   readonly machines: readonly Machine[];
   readonly store: StoreSpec;
   /**
@@ -22,7 +20,16 @@ export interface ClusterSpec {
    * shared serving certificate, which are much quicker to generate; it does not support workers.
    */
   readonly authentication: 'certificates' | 'tokens';
+  readonly pki?: PkiSpec;
+  readonly adminKubeconfig?: AdminKubeconfigSpec;
   readonly apiServer: ApiServerSpec;
+  /** Default: kubeconfigs name the first API server. */
+  readonly apiLoadBalancer?: ApiLoadBalancerSpec;
+  /**
+   * Set if servers come and go while the cluster runs. Leaders then learn of their replicas from the API servers that the
+   * state directory lists. Default: `machines` has all replicas.
+   */
+  readonly discoversReplicas?: boolean;
   /** Absolute path of a KubeSchedulerConfiguration. Default: Kubernetes' default profile. */
   readonly schedulerConfig?: string | undefined;
   /** Enabled controllers, in the syntax of `--controllers`. */
@@ -46,12 +53,10 @@ export interface Machine {
   readonly address: string;
   readonly server?: ServerRole;
   readonly worker?: WorkerRole;
-  readonly gateway?: GatewayRole;
-  readonly host?: HostRole;
+  /** It has the CAs' keys. It issues the credentials, holds the administrator's clients, and runs the add-ons' controllers. */
+  readonly isAdmin?: boolean;
   /** It runs nothing, but keeps its place, so that the other machines keep their addresses. */
   readonly absence?: 'stopped' | 'removed' | undefined;
-  /** It was added to a running local cluster, whose namespaces were created without it. */
-  readonly isLate?: boolean;
   /** Number of simulated nodes that it registers. */
   readonly simulatedNodes?: number;
 }
@@ -68,7 +73,7 @@ export interface ServerRole {
 /** A node: kubelet and proxy. */
 export interface WorkerRole {
   readonly kubeletPort: number;
-  /** Absent on a host: the controller manager assigns it to the Node. */
+  /** Default: the controller manager assigns one to the Node. */
   readonly podCidr?: string;
   /** Present in a dual-stack cluster. */
   readonly ipv6?: NodeIpv6;
@@ -83,25 +88,6 @@ export interface NodeSettings {
   readonly taints: readonly Taint[];
 }
 
-/** The user's machine in a local cluster. It hosts the cluster namespaces, and makes the API and Services reachable. */
-export interface GatewayRole {
-  /** Port of the API load balancer. */
-  readonly apiPort: number;
-  readonly ingressAddress: string;
-  /** The ingress controller's ports at 127.0.0.1. */
-  readonly ingressPorts: { readonly http: number; readonly https: number };
-  /** The address of `host.flotilla.internal` inside the cluster namespaces, and the ports that lead from there to localhost. */
-  readonly hostAccess: { readonly address: string; readonly ports: readonly number[] };
-}
-
-/** A real machine, set up by `init` or `join`. Its spec lists no other machine, because those come and go. */
-export interface HostRole {
-  /** Port of the API load balancer on its loopback. */
-  readonly apiPort: number;
-  /** Addresses of the other servers, as far as they were known at the start. */
-  readonly otherServers: readonly string[];
-}
-
 export type StoreSpec =
   /** The servers' members, on disk. */
   | {
@@ -113,6 +99,10 @@ export type StoreSpec =
       readonly electionTimeoutMs: number;
       /** The `--initial-cluster` of a member that joins a running store. Default: the spec's members found a new one. */
       readonly joins?: string | undefined;
+      /** Addresses of members that the spec does not list. They have the same ports as its own. Default: none. */
+      readonly otherMembers?: readonly string[];
+      /** Whether clients stay with the spec's first member while it serves, so that another's death does not stall them. */
+      readonly prefersFirst?: boolean;
     }
   /** One member in memory, on the first machine. */
   | { readonly type: 'memory' }
@@ -136,9 +126,8 @@ export interface ApiServerSpec {
 }
 
 export type RuntimeSpec =
-  /** In a local cluster, the workers are network namespaces inside the gateway's cluster namespaces. */
+  /** Each pod has its own network, mount and PID namespaces. */
   | { readonly type: 'sandbox' }
-  /** Only on a host. */
   | { readonly type: 'containerd'; readonly endpoint: string }
   /** `advice` tells users how to get the sandbox, if it was tried and failed. */
   | { readonly type: 'process'; readonly advice?: string };
@@ -152,25 +141,40 @@ export interface ImagesSpec {
 
 export interface NetworkSpec {
   readonly serviceCidr: string;
+  /** Present in a dual-stack cluster. */
+  readonly ipv6ServiceCidr?: string | undefined;
   /** The range from which Nodes get theirs. Absent if each worker's is in the spec. */
   readonly podCidr?: string;
-  /** Present in a local cluster with the sandbox runtime: the gateway's address in the nodes' network, and that network's prefix length. */
-  readonly gateway?: { readonly address: string; readonly prefixLength: number };
-  /** In a local cluster: the ranges that contain the pod CIDRs of all workers, also of future ones. */
-  readonly localPodCidrs?: readonly string[];
-  /** Present in a dual-stack cluster. `gateway` is in CIDR notation. */
-  readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string };
-  /** Absent if pods have no `resolv.conf` of their own. */
-  readonly dns?: ClusterDns;
-  /** Absent if Services of type LoadBalancer get no address. */
+  /** Without `podCidr`: the ranges that contain the pod CIDRs of all workers, also of future ones. */
+  readonly workerPodCidrs?: readonly string[];
+  /** Absent if Services of type LoadBalancer get no address of their own. */
   readonly loadBalancerCidr?: string;
 }
 
-export interface ClusterDns {
-  /** ClusterIP of the Service `kube-dns`. */
-  readonly address: string;
-  /** Addresses of the DNS servers behind it. */
-  readonly servers: readonly string[];
+export interface PkiSpec {
+  /** Whether other machines trust the CAs. One that exists is then never replaced. */
+  readonly keepsAuthorities: boolean;
+  /** Ids of CAs to create besides those that sign the planned certificates. */
+  readonly extraAuthorities: readonly string[];
+  /** Whether a key is generated that encrypts Secrets at rest. */
+  readonly hasEncryptionKey: boolean;
+}
+
+export interface AdminKubeconfigSpec {
+  /** The names of its entries. Default: the cluster's name, and `flotilla-admin`. */
+  readonly names?: { readonly contextName: string; readonly clusterName: string; readonly user: string } | undefined;
+  /** Whether its certificates never expire. Default: they are renewed like all others. */
+  readonly isPermanent?: boolean;
+  /** Whether it verifies the server by the name of its Service, and so works at any address that leads to one. Default: false. */
+  readonly usesServiceName?: boolean;
+}
+
+/** The one address of all API servers. The catalog must have a component of the kind `api-load-balancer` that serves it. */
+export interface ApiLoadBalancerSpec {
+  /** On the loopback. */
+  readonly port: number;
+  /** `host:port` for the nodes, if they have a network of their own. */
+  readonly nodeAddress?: string | undefined;
 }
 
 export interface Timings {
@@ -214,5 +218,8 @@ export const metricsPorts = { scheduler: 10259, controllers: 10257, proxy: 10249
 
 export const loopback = '127.0.0.1';
 
-/** The port at which nodes and pods reach the API at the gateway's address. */
-export const gatewayApiPort = 6443;
+/** Offsets of the Services `kubernetes` and `kube-dns` in the Service range, as with kubeadm. */
+export const serviceOffsets = { api: 1, dns: 10 } as const;
+
+/** A name that every API server's certificate has, whatever its address. */
+export const apiServerName = 'kubernetes.default.svc';

@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brainOptionTable } from '@flotilla/brain';
-import { flagsOfConfigFile } from '@flotilla/cluster';
 import t from 'tap';
+import { flagsOfConfigFile } from '../dist/components/control-plane/brain-config-file.js';
 
 const read = (directory: string, text: string): readonly string[] => {
   const file = join(directory, 'etcd.conf.yml');

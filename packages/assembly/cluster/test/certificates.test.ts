@@ -6,9 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TLSSocket, connect, createServer } from 'node:tls';
 import { makeCertificate } from '@flotilla/base/certificate';
-import { type CertificateSpec, certificateFiles, ensureClusterCertificates, writeKubeconfig } from '@flotilla/cluster';
 import t from 'tap';
 import { parse } from 'yaml';
+import { type CertificateSpec, certificateFiles, ensureClusterCertificates } from '../dist/pki/cluster-certificates.js';
+import { writeKubeconfig } from '../dist/pki/credentials.js';
 
 const specs: readonly CertificateSpec[] = [
   {

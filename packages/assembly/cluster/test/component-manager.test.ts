@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { createManualClock } from '@flotilla/base';
-import { type ManagedComponent, createComponentManager } from '@flotilla/cluster';
 import t from 'tap';
+import { type ManagedComponent, createComponentManager } from '../dist/manager/component-manager.js';
 
 interface Plan extends ManagedComponent {
   readonly version?: number;

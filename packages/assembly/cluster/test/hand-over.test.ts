@@ -4,9 +4,9 @@ import { type Socket, createConnection } from 'node:net';
 import { devNull } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { type Clock, createManualClock, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
-import { type SupervisedProcess, startSupervisedProcess } from '@flotilla/cluster';
 import { startBalancer } from '@flotilla/network';
 import t, { type Test } from 'tap';
+import { type SupervisedProcess, startSupervisedProcess } from '../dist/manager/supervised-process.js';
 
 const program = fileURLToPath(new URL('support/accepting-process.js', import.meta.url));
 

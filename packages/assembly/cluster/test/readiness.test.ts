@@ -1,6 +1,6 @@
 import { createManualClock } from '@flotilla/base';
-import { untilStarted } from '@flotilla/cluster';
 import t from 'tap';
+import { untilStarted } from '../dist/assembly/assemble.js';
 
 const logs = 'state/test/logs/*';
 

@@ -2,8 +2,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type LogFields, type Logger, silentLogger, systemClock } from '@flotilla/base';
-import { loadComponent, startComponent } from '@flotilla/cluster';
 import t from 'tap';
+import { startComponent } from '../dist/manager/component.js';
+import { standardComponents } from '../dist/plan/standard-components.js';
 
 t.test('a scheduler answers for its health and metrics where it is told to, also without an API server', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-metrics-'));
@@ -24,7 +25,7 @@ t.test('a scheduler answers for its health and metrics where it is told to, also
       if (message === 'health and metrics are served') port = fields?.['port'];
     },
   };
-  const component = await loadComponent('scheduler');
+  const component = await standardComponents.scheduler.load();
   const argv = ['--kubeconfig', kubeconfig, '--health-address', '127.0.0.1:0'];
   const scheduler = await startComponent(
     component,

@@ -5,14 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { systemClock, systemRandomness } from '@flotilla/base';
+import t from 'tap';
+import { environmentOf } from '../dist/assembly/launch.js';
 import {
   type ProcessEvent,
   type SupervisedProcess,
-  environmentOf,
-  processIdentity,
   startSupervisedProcess,
-} from '@flotilla/cluster';
-import t from 'tap';
+} from '../dist/manager/supervised-process.js';
+import { processIdentity } from '../dist/state/process-identity.js';
 
 const child = fileURLToPath(new URL('support/trivial-child-process.js', import.meta.url));
 const supervisor = fileURLToPath(new URL('support/trivial-supervisor-process.js', import.meta.url));

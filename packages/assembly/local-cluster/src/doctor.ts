@@ -3,6 +3,7 @@
  * because no setting is conclusive. It changes nothing.
  */
 import { dialTcp, messageOf, silentLogger, systemClock, timeoutSignal } from '@flotilla/base';
+import { shippedConfig } from '@flotilla/cluster';
 import {
   controllersOf,
   delegatedCgroup,
@@ -27,7 +28,6 @@ import {
 import { controlPlanePorts } from './config/cluster-config.ts';
 import { loadClusterConfig } from './config/load.ts';
 import { takenPorts } from './config/ports.ts';
-import { shippedConfig } from '../../cluster/src/package-files.ts';
 
 export interface Finding {
   readonly found: string;

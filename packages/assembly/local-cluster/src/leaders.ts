@@ -1,8 +1,7 @@
 /** Finds the process of a local cluster that leads the store, the scheduler or the controllers. */
 import { type ElectionStatus, builtinElections } from '@flotilla/api';
-import type { AdminClients } from '../../cluster/src/manager/component.ts';
-import type { RunningProcess } from '../../cluster/src/state/running-file.ts';
-import type { ElectionReader } from '../../cluster/src/observe/elections.ts';
+import type { AdminClients, RunningProcess } from '@flotilla/cluster';
+import type { ElectionReader } from '@flotilla/cluster/observe';
 
 export const leaderRoles = ['store', 'scheduler', 'controllers'] as const;
 export type LeaderRole = (typeof leaderRoles)[number];

@@ -2,8 +2,11 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { OperatingError, systemRandomness } from '@flotilla/base';
-import { claimRanges, drawPorts, loadClusterConfig, parseClusterConfig, stateDirectoryAt } from '@flotilla/cluster';
+import { stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
+import { loadClusterConfig, parseClusterConfig } from '../dist/config/load.js';
+import { drawPorts } from '../dist/config/ports.js';
+import { claimRanges } from '../dist/config/ranges.js';
 
 const configs = fileURLToPath(new URL('../../../../cluster-configs/', import.meta.url));
 

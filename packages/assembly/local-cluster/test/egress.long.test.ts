@@ -12,7 +12,6 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
-import { relayHostDns } from '@flotilla/cluster';
 import { type EgressOptions, type EgressProviderName, startEgress } from '@flotilla/network';
 import {
   type OwnedNamespaces,
@@ -23,6 +22,7 @@ import {
   openClusterNamespaces,
 } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
+import { relayHostDns } from '../dist/sandbox/host-dns.js';
 
 const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin` };
 const hosts = ['192.0.2.1', '2001:db8::1'] as const;

@@ -15,7 +15,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
   type RunningCluster,
-  claimProject,
   isCopy,
   markAsOriginal,
   prepareStateDirectory,
@@ -23,8 +22,9 @@ import {
   stateDirectory,
   writeRunning,
 } from '@flotilla/cluster';
-import { migrateClusters, migrationObstacle } from '@flotilla/cluster/maintenance';
 import t, { type Test } from 'tap';
+import { claimProject } from '../dist/project/claim-project.js';
+import { migrateClusters, migrationObstacle } from '../dist/project/migration.js';
 
 const otherDisk = '/dev/shm';
 const skip = (!existsSync(otherDisk) || statSync(otherDisk).dev === statSync(tmpdir()).dev) && 'needs two file systems';

@@ -16,7 +16,6 @@ import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import {
   type RunningCluster,
-  failWhenMoved,
   isCopy,
   markAsOriginal,
   processIdentity,
@@ -24,8 +23,9 @@ import {
   stateDirectory,
   writeRunning,
 } from '@flotilla/cluster';
-import { destroyState } from '@flotilla/cluster/maintenance';
 import t, { type Test } from 'tap';
+import { destroyState } from '../dist/state/destroy.js';
+import { failWhenMoved } from '../dist/state/moved-state.js';
 
 function marked(t: Test) {
   const base = mkdtempSync(join(tmpdir(), 'flotilla-origin-'));

@@ -1,15 +1,15 @@
 import {
   type CatalogEntry,
   type ComponentPlan,
-  catalog,
   daemonOptions,
   loadComponent,
-  localSpec,
-  parseClusterConfig,
   planComponents,
+  standardComponents,
 } from '@flotilla/cluster';
-import { ephemeralSpec } from '@flotilla/cluster/ephemeral';
 import t from 'tap';
+import { parseClusterConfig } from '../dist/config/load.js';
+import { localCatalog } from '../dist/plan/catalog.js';
+import { localSpec } from '../dist/plan/local-spec.js';
 
 const source = `
 name: planned
@@ -25,14 +25,11 @@ network: { podRange: 127.40.0.0/16, serviceRange: 127.41.0.0/16 }
 const stateDirectory = '/state/a,b c';
 const specOf = (text: string, type: 'process' | 'sandbox' = 'process') =>
   localSpec(parseClusterConfig(text, 'planned.yaml'), { stateDirectory, runtime: { type } });
-const external = { type: 'external', endpoints: ['http://127.0.0.1:1'], tls: undefined } as const;
 const specs = {
   'up with processes': specOf(source),
   'up with a sandbox': specOf(source, 'sandbox'),
-  startCluster: ephemeralSpec({ store: { type: 'memory' }, controllers: ['*'], nodes: 1 }, stateDirectory),
-  envtest: ephemeralSpec({ store: external, controllers: ['namespace'], nodes: 0 }, stateDirectory),
 };
-const planned = planComponents(specs['up with processes']);
+const planned = planComponents(specs['up with processes'], localCatalog);
 
 const daemonsOf = (plans: readonly ComponentPlan[]): readonly string[] =>
   plans.filter(({ isDaemon }) => isDaemon).map(({ kind, name }) => `${kind} ${name}`);
@@ -40,7 +37,7 @@ const daemonsOf = (plans: readonly ComponentPlan[]): readonly string[] =>
 /** The options that a daemon sees in a process of its own. */
 async function optionsOf(plans: readonly ComponentPlan[], name: string): Promise<Readonly<Record<string, unknown>>> {
   const plan = plans.find((one) => one.name === name);
-  const component = plan && (await loadComponent(plan.kind));
+  const component = plan && (await loadComponent(localCatalog, plan.kind));
   if (!plan || !component || !('flags' in component)) throw new Error(`there is no daemon ${name}`);
   return daemonOptions(component, { ...plan, options: JSON.parse(JSON.stringify(plan.options)) as object }, {});
 }
@@ -71,7 +68,8 @@ void t.test('a config becomes a process for each daemon, and a proxy for each ku
 });
 
 void t.test('a machine gets only its own components', (t) => {
-  const of = (machine: string) => daemonsOf(planComponents(specs['up with processes'], { machines: [machine] }));
+  const of = (machine: string) =>
+    daemonsOf(planComponents(specs['up with processes'], localCatalog, { machines: [machine] }));
   t.same(of('n2'), ['kubelet n2', 'proxy n2-proxy']);
   t.same(of('server-2.localhost'), ['apiserver a2', 'scheduler scheduler-2']);
   t.end();
@@ -79,9 +77,11 @@ void t.test('a machine gets only its own components', (t) => {
 
 for (const [title, spec] of Object.entries(specs)) {
   void t.test(`${title}: names are unique, dependencies exist, and each daemon takes its options`, async (t) => {
-    const plans = planComponents(spec);
+    const plans = planComponents(spec, localCatalog);
     t.equal(new Set(plans.map(({ name }) => name)).size, plans.length);
-    const kinds = new Set(catalog.map(({ kind }) => kind));
+    const kinds = new Set(
+      [...localCatalog.entries, standardComponents.tokens, standardComponents.memoryBrain].map(({ kind }) => kind),
+    );
     t.same(
       plans.flatMap(({ waitsFor, uses }) => [...waitsFor, ...uses]).filter((kind) => !kinds.has(kind)),
       [],
@@ -97,7 +97,7 @@ for (const [title, spec] of Object.entries(specs)) {
       identities: () => [identity],
       plan: ({ machine }) => (machine.server?.controllers ? [{ options: {}, waitsFor: ['kubeconfigs'] }] : []),
     };
-    const plans = planComponents(spec, { entries: [...catalog, auditor] });
+    const plans = planComponents(spec, { entries: [...localCatalog.entries, auditor] });
     const optionsText = (...kinds: string[]) => JSON.stringify(plans.filter(({ kind }) => kinds.includes(kind)));
     t.equal(plans.filter(({ kind }) => kind === 'auditor').length, 1);
     t.match(optionsText('certificates', 'tokens'), identity.user);
@@ -131,7 +131,7 @@ void t.test(
       'etcd-servers': ['https://127.0.0.1:1'],
       'etcd-cafile': `${pki}/ca.crt`,
     });
-    const open = planComponents(specOf(source.replace('brain: {', 'brain: { tls: false,')));
+    const open = planComponents(specOf(source.replace('brain: {', 'brain: { tls: false,')), localCatalog);
     t.notMatch(JSON.stringify(open.filter(({ isDaemon }) => isDaemon)), /https:\/\/127|etcd-cafile|peer-cert/);
   },
 );
@@ -139,7 +139,7 @@ void t.test(
 void t.test("the config's flags reach each API server, with its name in them, and override the plan", async (t) => {
   const flags =
     "['--audit-log-path=/logs/{name}.log', --default-not-ready-toleration-seconds=7, --service-account-issuer=x]";
-  const plans = planComponents(specOf(`${source}apiServerFlags: ${flags}`));
+  const plans = planComponents(specOf(`${source}apiServerFlags: ${flags}`), localCatalog);
   t.hasStrict(await optionsOf(plans, 'a1'), { 'audit-log-path': '/logs/a1.log', 'secure-port': 4 });
   t.hasStrict(await optionsOf(plans, 'a2'), {
     'audit-log-path': '/logs/a2.log',

@@ -14,18 +14,13 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import {
-  claimProject,
-  findProjectClusters,
-  pointerFile,
-  prepareStateDirectory,
-  refreshRegistrations,
-  stateDirectory,
-  writePointer,
-} from '@flotilla/cluster';
+import { prepareStateDirectory, stateDirectory } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
+import { claimProject } from '../dist/project/claim-project.js';
 import { type KnownProject, type ProjectFacts, matchProject } from '../dist/project/match-project.js';
-import { readPointer } from '../dist/project/pointer.js';
+import { pointerFile, readPointer, writePointer } from '../dist/project/pointer.js';
+import { findProjectClusters } from '../dist/project/project-clusters.js';
+import { refreshRegistrations } from '../dist/user/registrations.js';
 
 const record = (id: string, path: string, more: Partial<KnownProject> = {}): KnownProject => ({
   id,

@@ -13,18 +13,16 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { kubeconfigOf, loadKubeconfig } from '@flotilla/base/kubeconfig';
+import { type StateDirectory, prepareStateDirectory, stateDirectory } from '@flotilla/cluster';
+import t, { type Test } from 'tap';
+import { listedClusters } from '../dist/project/project-clusters.js';
+import { contextNameOf } from '../dist/state/context-name.js';
 import {
-  type StateDirectory,
-  contextNameOf,
   installService,
-  listedClusters,
   mergeKubeconfig,
-  prepareStateDirectory,
   refreshRegistrations,
   removeRegistrations,
-  stateDirectory,
-} from '@flotilla/cluster';
-import t, { type Test } from 'tap';
+} from '../dist/user/registrations.js';
 
 const theirs = `# my clusters
 apiVersion: v1

@@ -1,8 +1,7 @@
 /** `init --datastore-endpoint`: an existing etcd in place of the servers' members. Its files travel with the cluster's keys. */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { StoreSpec } from '../../cluster/src/spec.ts';
-import { type StateDirectory, replaceFile } from '../../cluster/src/state/state-directory.ts';
+import { type StateDirectory, type StoreSpec, replaceFile } from '@flotilla/cluster';
 
 export type Datastore = Extract<StoreSpec, { type: 'external' }>;
 

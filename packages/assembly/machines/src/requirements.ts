@@ -1,7 +1,7 @@
-/** The ports and programs that the node of a host needs. */
+/** The ports and programs that the node of a machine needs. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { metricsPorts } from '../../cluster/src/spec.ts';
+import { metricsPorts } from '@flotilla/cluster';
 
 export const cniDirectory = '/etc/cni/net.d';
 
@@ -49,3 +49,6 @@ export const ingressService = { namespace: 'kube-system', name: 'flotilla-ingres
 
 /** The proxy creates this file, and the kubelet starts no pod before. A reboot removes it together with the kernel's rules. */
 export const policiesLoadedFile = '/run/flotilla/policies-loaded';
+
+/** The path that the manifests of CSI drivers name. It must be the same on every node, which the state directory is not. */
+export const csiDirectory = '/var/lib/kubelet';

@@ -1,9 +1,25 @@
-/** Turns a host's record into the spec of that one machine. `init` and `join` differ only in the record that they write. */
+/** Turns a machine's record into the spec of that one machine. `init` and `join` differ only in the record that they write. */
+import { join } from 'node:path';
 import { ipAddressIn } from '@flotilla/base';
-import { type ClusterSpec, type ServerRole, type StoreSpec, type Timings, loopback, metricsPorts } from '../../cluster/src/spec.ts';
-import type { MachineRecord } from '../../cluster/src/state/machine-record.ts';
+import {
+  type ApiServerSpec,
+  type ClusterSpec,
+  type MachineRecord,
+  type ServerRole,
+  type StateDirectory,
+  type StoreSpec,
+  type Timings,
+  certificateFiles,
+  clusterKeyFiles,
+  encryptionFile,
+  kubeletAuthority,
+  loopback,
+  metricsPorts,
+  serviceOffsets,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
 
-/** All clusters of hosts have this name. It is part of the CAs' subjects. */
+/** All clusters of machines have this name. It is part of the CAs' subjects. */
 const machineClusterName = 'flotilla';
 
 export const machinePorts = {
@@ -29,8 +45,16 @@ export const machineTimings: Timings = {
   shutdownGraceSeconds: 0,
 };
 
-/** Offsets in the Service range, as with kubeadm. */
-const [apiService, dnsService] = [1, 10];
+/** The spec of one machine. It lists no other machine, because those come and go. */
+export interface MachineSpec extends ClusterSpec {
+  /** Port of the API load balancer on the machine's loopback. */
+  readonly balancerPort: number;
+  /** ClusterIP of the Service `kube-dns`. */
+  readonly dnsAddress: string;
+}
+
+/** The id of a machine's one credential, which all components of its node share. */
+export const nodeCredentialId = 'node';
 
 export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
   /** Addresses of the servers that the machine knows. They may include its own. */
@@ -41,11 +65,10 @@ export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> 
   readonly datastore: Extract<StoreSpec, { type: 'external' }> | undefined;
 }
 
-export function machineSpec(record: MachineRecord, options: MachineSpecOptions): ClusterSpec {
+export function machineSpec(record: MachineRecord, options: MachineSpecOptions): MachineSpec {
   const { nodeName: name, address, settings } = record;
   const { stateDirectory, servers, ownNames, datastore } = options;
   const { podCidr, serviceCidr } = settings;
-  const host = { apiPort: machinePorts.balancer, otherServers: servers.filter((server) => server !== address) };
   const worker = { kubeletPort: machinePorts.kubelet, certSans: [] };
   const server: ServerRole = {
     member: datastore ? undefined : { name, clientPort: machinePorts.storeClients, peerPort: machinePorts.storePeers },
@@ -53,23 +76,40 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     scheduler: { name: `scheduler-${name}` },
     controllers: { name: `controllers-${name}` },
   };
-  const certSans = [address, name, loopback, ipAddressIn(serviceCidr, apiService), ...ownNames, ...record.tlsSans];
+  const certSans = [
+    address,
+    name,
+    loopback,
+    ipAddressIn(serviceCidr, serviceOffsets.api),
+    ...ownNames,
+    ...record.tlsSans,
+  ];
   return {
     name: machineClusterName,
     stateDirectory,
-    machines: [{ name, address, host, worker, ...(record.role === 'server' && { server }) }],
+    machines: [{ name, address, worker, ...(record.role === 'server' && { server, isAdmin: true }) }],
     store: datastore ?? {
       type: 'replicated',
       tls: true,
       heartbeatIntervalMs: 200,
       electionTimeoutMs: 1_000,
       joins: record.initialCluster,
+      otherMembers: servers.filter((other) => other !== address),
+      prefersFirst: true,
     },
     authentication: 'certificates',
-    apiServer: { certSans: [...new Set(certSans)] },
+    pki: { keepsAuthorities: true, extraAuthorities: [kubeletAuthority], hasEncryptionKey: true },
+    adminKubeconfig: { usesServiceName: true },
+    apiServer: {
+      certSans: [...new Set(certSans)],
+      options: apiServerOptions(stateDirectoryAt(stateDirectory), address),
+    },
+    balancerPort: machinePorts.balancer,
+    discoversReplicas: true,
     controllers: ['*', 'rebalance-controller'],
     runtime: { ...record.runtime, keepPods: true },
-    network: { podCidr, serviceCidr, dns: { address: ipAddressIn(serviceCidr, dnsService), servers: [] } },
+    network: { podCidr, serviceCidr },
+    dnsAddress: ipAddressIn(serviceCidr, serviceOffsets.dns),
     metricsPorts: {
       [`scheduler-${name}`]: metricsPorts.scheduler,
       [`controllers-${name}`]: metricsPorts.controllers,
@@ -78,5 +118,20 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     },
     timings: machineTimings,
     supervision: { processes: 'grouped', restart: true, retriesStart: true, logFiles: true },
+  };
+}
+
+/** The API server listens on all addresses, and trusts no node beyond what that node needs. */
+function apiServerOptions({ pki, sharedImages }: StateDirectory, address: string): ApiServerSpec['options'] {
+  return {
+    'bind-address': '0.0.0.0',
+    'advertise-address': address,
+    'enforce-node-identities': true,
+    'enable-admission-plugins': ['NodeIsolation', 'ServiceIsolation'],
+    'encryption-provider-config': join(pki, encryptionFile),
+    'kubelet-certificate-authority': certificateFiles(pki, kubeletAuthority).certificate,
+    'server-keys-dir': pki,
+    'server-keys': clusterKeyFiles,
+    'shared-images-dir': sharedImages,
   };
 }

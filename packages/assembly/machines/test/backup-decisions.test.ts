@@ -1,25 +1,13 @@
 import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
-import {
-  type Backup,
-  type BackupHistory,
-  type BackupRun,
-  type Subject,
-  backupProblems,
-  chooseClaimBackup,
-  chooseClusterBackups,
-  groupBySharedPods,
-  msUntilDue,
-  parseCatalog,
-  parseClaimOptions,
-  parseHook,
-  planRetention,
-  planUnlock,
-  receiptTags,
-  redactSecrets,
-  sshDestination,
-  streamTags,
-} from '@flotilla/cluster/backups';
 import t from 'tap';
+import { redactSecrets, sshDestination } from '../dist/backup/repository/access.js';
+import { type Backup, type Subject, parseCatalog, receiptTags, streamTags } from '../dist/backup/repository/catalog.js';
+import { chooseClaimBackup, chooseClusterBackups } from '../dist/backup/repository/choice.js';
+import { planUnlock } from '../dist/backup/repository/locks.js';
+import { planRetention } from '../dist/backup/repository/retention.js';
+import { groupBySharedPods, parseClaimOptions, parseHook } from '../dist/backup/schedule/hooks.js';
+import type { BackupHistory, BackupRun } from '../dist/backup/schedule/records.js';
+import { backupProblems, msUntilDue } from '../dist/backup/schedule/timing.js';
 
 const [minute, hour] = [60_000, 3_600_000];
 const claim = (name: string, uid = name): Subject => ({ kind: 'claim', namespace: 'default', name, uid });

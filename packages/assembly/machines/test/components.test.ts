@@ -8,10 +8,11 @@ import { setTimeout } from 'node:timers/promises';
 import { silentLogger, systemClock } from '@flotilla/base';
 import { certificateFiles, ensureClusterCertificates, loadComponent, startComponent } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
+import { machineCatalog } from '../dist/plan/catalog.js';
 
 async function start(t: Test, kind: string, options: object): Promise<void> {
   const context = { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} };
-  const started = await startComponent(await loadComponent(kind), { options, argv: [] }, context);
+  const started = await startComponent(await loadComponent(machineCatalog, kind), { options, argv: [] }, context);
   t.teardown(() => started.close?.());
 }
 

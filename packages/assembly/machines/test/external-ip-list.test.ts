@@ -1,8 +1,8 @@
 import { configMaps, externalIpAllowList, namespaces, services } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { silentLogger } from '@flotilla/base';
-import { ensureExternalIpList } from '@flotilla/cluster';
 import t from 'tap';
+import { ensureExternalIpList } from '../dist/components/external-ip-list.js';
 
 t.test('an upgrade allows the external IPs that Services have, and a deleted list comes back empty', async (t) => {
   const api = createMemoryServer().client();

@@ -1,6 +1,6 @@
-import { faultTolerance, promotionsDue, removalProblem } from '@flotilla/cluster/machine';
 import type { Member } from '@flotilla/etcd-client';
 import t from 'tap';
+import { faultTolerance, promotionsDue, removalProblem } from '../dist/membership/voters.js';
 
 /** A letter a member: upper case for voters, lower case for learners. */
 const membersOf = (letters: string): readonly Member[] =>

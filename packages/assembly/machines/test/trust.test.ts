@@ -32,16 +32,16 @@ import { type ApiClient, type ResourceType, unlessNotFound } from '@flotilla/api
 import { publicKeyHash } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import { makeSigningRequest } from '@flotilla/base/certificate-signing-request';
+import { type StateDirectory, clusterKeyFiles } from '@flotilla/cluster';
+import { revokeNode } from '@flotilla/cluster/node-lifecycle';
 import { clientCertificate, requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import t from 'tap';
-import type { StateDirectory } from '../../cluster/dist/state/state-directory.js';
 import { clusterInfoKubeconfig } from '../dist/trust/cluster-info.js';
 import { fetchClusterKeys } from '../dist/trust/cluster-keys.js';
 import { discoverCluster } from '../dist/trust/discovery.js';
-import { enrollNode, revokeNode, revokeOwnNode } from '../dist/trust/enrollment.js';
+import { enrollNode, revokeOwnNode } from '../dist/trust/enrollment.js';
 import { httpsCall } from '../dist/trust/https-call.js';
 import { type JoinString, type MachineRole, formatJoinString, parseJoinString } from '../dist/trust/join-string.js';
-import { clusterKeyFiles } from '../../cluster/dist/pki/key-files.js';
 import { createJoinString, listTokens, revokeToken } from '../dist/trust/tokens.js';
 import { startLoneServer } from './support/lone-server.ts';
 

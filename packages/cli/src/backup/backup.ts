@@ -1,6 +1,6 @@
 /** `flotilla backup`, `restore`, `recover` and `snapshot`. */
 import { resolve } from 'node:path';
-import * as maintenance from '@flotilla/cluster/maintenance';
+import * as maintenance from '@flotilla/machines/maintenance';
 import { readPassphrase } from '../terminal/passphrase.ts';
 import { textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';

@@ -8,8 +8,8 @@ import {
   readRepositoryAccess,
   redactUrls,
   shortId,
-} from '@flotilla/cluster/backups';
-import * as maintenance from '@flotilla/cluster/maintenance';
+} from '@flotilla/machines/backups';
+import * as maintenance from '@flotilla/machines/maintenance';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';

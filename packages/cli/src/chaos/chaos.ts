@@ -1,7 +1,8 @@
 /** `flotilla chaos`: kills or pauses the leaders of a local cluster under load, and verifies that nothing was lost. */
 import { OperatingError, messageOf, systemClock, timeoutSignal } from '@flotilla/base';
 import type { RunningCluster } from '@flotilla/cluster';
-import { type LeaderRole, openAdminClients, openElectionReader } from '@flotilla/cluster/observe';
+import { openAdminClients, openElectionReader } from '@flotilla/cluster/observe';
+import type { LeaderRole } from '@flotilla/local-cluster/leaders';
 import { type ClusterChoice, chooseMachine, chooseRunning } from '../cluster-choice/choose-cluster.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { type Guard, startGuard } from './guard.ts';

@@ -1,6 +1,6 @@
 /** The flags of `flotilla chaos`. */
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
-import type { LeaderRole } from '@flotilla/cluster/observe';
+import type { LeaderRole } from '@flotilla/local-cluster/leaders';
 import type { ChaosFlags } from './chaos.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { withNamedChoice } from '../cluster-choice/cluster-flags.ts';

@@ -2,13 +2,8 @@
 import { electionProblem } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { RunningCluster } from '@flotilla/cluster';
-import {
-  type ClusterView,
-  type LeaderRole,
-  componentKinds,
-  findHeldElection,
-  leaderRoles,
-} from '@flotilla/cluster/observe';
+import type { ClusterView } from '@flotilla/cluster/observe';
+import { type LeaderRole, componentKinds, findHeldElection, leaderRoles } from '@flotilla/local-cluster/leaders';
 import { ownCommand } from '../cluster-choice/hints.ts';
 
 export type Fault = 'kill' | 'pause';

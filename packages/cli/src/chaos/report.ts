@@ -1,5 +1,5 @@
 /** The result of `flotilla chaos`: its JSON form, and its lines of text. */
-import type { LeaderRole } from '@flotilla/cluster/observe';
+import type { LeaderRole } from '@flotilla/local-cluster/leaders';
 import type { Fault } from './preconditions.ts';
 import type { TimelineEvent } from './rounds.ts';
 import type { Verification, Violations } from './verify.ts';

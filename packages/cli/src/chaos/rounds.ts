@@ -8,15 +8,9 @@ import {
   isPaused,
   signalProcess,
 } from '@flotilla/cluster';
+import { type ElectionReader, nodeView, observeCluster } from '@flotilla/cluster/observe';
+import { type Leader, type LeaderRole, findLeader } from '@flotilla/local-cluster/leaders';
 import { nodes } from '@flotilla/api';
-import {
-  type ElectionReader,
-  type Leader,
-  type LeaderRole,
-  findLeader,
-  nodeView,
-  observeCluster,
-} from '@flotilla/cluster/observe';
 import type { Guard } from './guard.ts';
 import { type Fault, findDegradations } from './preconditions.ts';
 import type { Pauses, Workload } from './workload.ts';

@@ -6,18 +6,15 @@ import {
   type RunningCluster,
   type StateDirectory,
   configFileOf,
-  contextNameOf,
   defaultMachineState,
-  listedClusters,
-  loadClusterConfig,
   machineRunDirectory,
+  projectMarker,
+  readMachineRecord,
   readRunning,
   shippedConfig,
-  projectMarker,
-  projectOfCluster,
-  readMachineRecord,
   stateDirectoryAt,
 } from '@flotilla/cluster';
+import { contextNameOf, listedClusters, loadClusterConfig, projectOfCluster } from '@flotilla/local-cluster';
 import { ownCommand, pathWord, shellWord, stateFlag } from './hints.ts';
 import { refuseConflict } from './project-conflicts.ts';
 import { clusterName, describePlace, findState, localClusters, nearestStateBase, statesIn } from './project.ts';

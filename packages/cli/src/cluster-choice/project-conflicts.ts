@@ -1,13 +1,7 @@
 /** The errors with which commands stop when it is unclear which clusters are a project's. Each offers the ways to go on. */
 import { OperatingError } from '@flotilla/base';
-import {
-  type ProjectConflict,
-  type StateDirectory,
-  findProjectClusters,
-  isConflict,
-  pointerFile,
-  projectsDirectory,
-} from '@flotilla/cluster';
+import { type StateDirectory, projectsDirectory } from '@flotilla/cluster';
+import { type ProjectConflict, findProjectClusters, isConflict, pointerFile } from '@flotilla/local-cluster';
 import { ownCommand, pathWord, stateFlag } from './hints.ts';
 import { projectPath } from './project.ts';
 

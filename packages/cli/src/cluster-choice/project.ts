@@ -5,14 +5,8 @@
 import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
-import {
-  type StateDirectory,
-  findProjectClusters,
-  hasState,
-  isLocalCluster,
-  projectMarker,
-  stateDirectory,
-} from '@flotilla/cluster';
+import { type StateDirectory, isLocalCluster, projectMarker, stateDirectory } from '@flotilla/cluster';
+import { findProjectClusters, hasState } from '@flotilla/local-cluster';
 
 /** The working directory of the user's shell. `up` leaves it for the project's. */
 export const shellDirectory = workingDirectory();

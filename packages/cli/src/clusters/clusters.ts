@@ -11,7 +11,7 @@ import {
   sleep,
   systemClock,
 } from '@flotilla/base';
-import { apiServers } from '@flotilla/cluster/tokens';
+import { apiServers } from '@flotilla/machines/tokens';
 import * as addon from '@flotilla/multicluster';
 import { applyToClusters, deleteFromClusters } from '@flotilla/multicluster/apps';
 import { readManifests } from '@flotilla/sdk/manifests';

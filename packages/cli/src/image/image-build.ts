@@ -69,7 +69,7 @@ export function buildImage(flags: ImageFlags, request: BuildRequest, context: Im
         if (pull || !library.find(name)) await library.pull(name, { auth: authFor(name), signal });
       },
       async openRunner() {
-        const { openBuildSandbox } = await import('@flotilla/cluster/build-sandbox');
+        const { openBuildSandbox } = await import('@flotilla/local-cluster/build-sandbox');
         return openBuildSandbox({ clock: systemClock, report });
       },
       report,

@@ -3,7 +3,7 @@ import { createWriteStream } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
 import { OperatingError, codeOf, systemClock } from '@flotilla/base';
 import { isServer } from '@flotilla/cluster';
-import type * as machine from '@flotilla/cluster/machine';
+import type * as machine from '@flotilla/machines';
 import {
   type SharedImage,
   credentialsFor,
@@ -35,7 +35,7 @@ export type ImageContext = Pick<MachineContext, 'env' | 'signal' | 'report'>;
 type MachineContext = Parameters<typeof machine.shareImages>[0];
 
 /** Only a server needs this code, which takes longer to load than a build from the cache. */
-const loadMachine = () => import('@flotilla/cluster/machine');
+const loadMachine = () => import('@flotilla/machines');
 
 const shareImages: typeof machine.shareImages = async (...args) => (await loadMachine()).shareImages(...args);
 

@@ -2,15 +2,9 @@
 import { realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError, messageOf, systemClock } from '@flotilla/base';
-import {
-  type PodWait,
-  type StateDirectory,
-  projectOfCluster,
-  readRunning,
-  releaseProject,
-  removeRegistrations,
-} from '@flotilla/cluster';
-import { destroyState } from '@flotilla/cluster/maintenance';
+import { type PodWait, type StateDirectory, readRunning } from '@flotilla/cluster';
+import { projectOfCluster, releaseProject, removeRegistrations } from '@flotilla/local-cluster';
+import { destroyState } from '@flotilla/local-cluster/destroy';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { ownCommand, pathWord, shellWord, stateFlag } from '../cluster-choice/hints.ts';
 import { refuseConflict } from '../cluster-choice/project-conflicts.ts';

@@ -1,6 +1,6 @@
 /** `flotilla doctor`: prints what this machine allows, what each lack costs, and what to type. */
 import { OperatingError } from '@flotilla/base';
-import { diagnoseMachine } from '@flotilla/cluster/doctor';
+import { diagnoseMachine } from '@flotilla/local-cluster/doctor';
 import type { ProgramContext } from '../terminal/context.ts';
 
 /** @throws OperatingError `SANDBOX_UNAVAILABLE` after the report, if images will not run */

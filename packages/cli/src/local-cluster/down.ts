@@ -9,8 +9,8 @@ import {
   processIdentity,
   readRunning,
   stateDirectoryAt,
-  uninstallService,
 } from '@flotilla/cluster';
+import { uninstallService } from '@flotilla/local-cluster';
 import {
   type ClusterChoice,
   chooseLocalState,

@@ -8,18 +8,17 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
+import { shellQuote, tuneForSupervisor } from '@flotilla/cluster';
+import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import {
   AlreadyUpError,
   type LocalCluster,
   type Progress,
-  tuneForSupervisor,
-  shellQuote,
   refreshRegistrations,
   withLocalCluster,
   writeLastStart,
-} from '@flotilla/cluster';
+} from '@flotilla/local-cluster';
 import { readRegistrySettings } from '@flotilla/oci';
-import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import type { Interrupts } from '../terminal/pod-wait.ts';

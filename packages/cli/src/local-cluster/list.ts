@@ -1,15 +1,8 @@
 /** `flotilla list`: the user's local clusters, wherever they are. */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import {
-  type StateDirectory,
-  contextNameOf,
-  listedClusters,
-  projectMarker,
-  projectOfCluster,
-  readRunning,
-  serviceOf,
-} from '@flotilla/cluster';
+import { type StateDirectory, projectMarker, readRunning } from '@flotilla/cluster';
+import { contextNameOf, listedClusters, projectOfCluster, serviceOf } from '@flotilla/local-cluster';
 import { ownCommand, shellWord, stateFlag } from '../cluster-choice/hints.ts';
 import { localClusters } from '../cluster-choice/project.ts';
 import { textTable } from '../terminal/text-table.ts';

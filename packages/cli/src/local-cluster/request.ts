@@ -2,20 +2,16 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import { type StateDirectory, defaultConfigName, isCopy, shippedConfig, stateDirectory } from '@flotilla/cluster';
 import {
   type ClusterConfig,
   type ClusterSize,
   type LastStart,
-  type StateDirectory,
-  defaultConfigName,
-  isCopy,
   loadClusterConfig,
   namePattern,
   readLastStart,
-  shippedConfig,
-  stateDirectory,
   withSize,
-} from '@flotilla/cluster';
+} from '@flotilla/local-cluster';
 import { clusterName, findState, localClusters } from '../cluster-choice/project.ts';
 
 export interface StartFlags extends ClusterSize {

@@ -7,16 +7,13 @@ import { userInfo } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { OperatingError, endAfter, sleep, systemClock } from '@flotilla/base';
 import {
-  type ServiceSpec,
   type StateDirectory,
-  installService,
   packageFiles,
   prepareStateDirectory,
   projectMarker,
-  projectOfCluster,
   readRunning,
-  serviceOf,
 } from '@flotilla/cluster';
+import { type ServiceSpec, installService, projectOfCluster, serviceOf } from '@flotilla/local-cluster';
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import { findState } from '../cluster-choice/project.ts';
 import type { ProgramContext } from '../terminal/context.ts';

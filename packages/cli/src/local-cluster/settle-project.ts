@@ -2,17 +2,17 @@
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
+import type { StateDirectory } from '@flotilla/cluster';
 import {
   type Project,
   type ProjectClusters,
-  type StateDirectory,
   claimProject,
   findProjectClusters,
   hasUnfinishedMigration,
   isConflict,
   refreshRegistrations,
   writePointer,
-} from '@flotilla/cluster';
+} from '@flotilla/local-cluster';
 import type { ProgramContext } from '../terminal/context.ts';
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import { conflictError, unconfirmedError } from '../cluster-choice/project-conflicts.ts';
@@ -121,7 +121,7 @@ async function moveOut(
   { flags, screen, env, signal }: ProgramContext & { readonly flags: SettleFlags },
 ): Promise<void> {
   const say = (line: string): void => screen.write(`${line}\n`);
-  const { migrateClusters, migrationObstacle } = await import('@flotilla/cluster/maintenance');
+  const { migrateClusters, migrationObstacle } = await import('@flotilla/local-cluster/migration');
   const movable = states.filter((state) => {
     const obstacle = migrationObstacle(state);
     if (obstacle === undefined) return true;

@@ -1,5 +1,6 @@
 /** The flags of `flotilla up`. */
-import { configFileOf, maxNodes } from '@flotilla/cluster';
+import { configFileOf } from '@flotilla/cluster';
+import { maxNodes } from '@flotilla/local-cluster';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
 import { detachedVariable, tellParent, upDetached } from './detached.ts';

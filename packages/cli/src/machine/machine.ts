@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
 import { defaultMachineState, readRunning, stateDirectoryAt } from '@flotilla/cluster';
-import type { MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/cluster/machine';
-import { type MachineContext, runMachine } from '@flotilla/cluster/supervisor';
+import type { MachineContext, MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/machines';
+import { runMachine } from '@flotilla/machines/supervisor';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { ownCommand, pathWord } from '../cluster-choice/hints.ts';
 import { type TimeoutFlag, createPodWait } from '../terminal/pod-wait.ts';
@@ -52,7 +52,7 @@ export interface RemoveFlags extends ClusterChoice, LeaveFlags {
 }
 
 /** The supervisor does not load this. */
-const load = () => import('@flotilla/cluster/machine');
+const load = () => import('@flotilla/machines');
 
 export function machineContext({ stateDir }: StateFlags, { screen, env, signal }: ProgramContext): MachineContext {
   const startedMs = systemClock.monotonicMs();
@@ -180,8 +180,9 @@ export async function leave(flags: LeaveFlags & TimeoutFlag, program: ProgramCon
 }
 
 export async function removeNode(name: string, flags: RemoveFlags, program: ProgramContext): Promise<void> {
-  const [{ removeLocalNode, removeMachine, removeWorker }, { withClient }] = await Promise.all([
+  const [{ removeMachine, removeWorker }, { removeLocalNode }, { withClient }] = await Promise.all([
     load(),
+    import('@flotilla/local-cluster/nodes'),
     import('../cluster-choice/with-client.ts'),
   ]);
   const removal = { name, force: flags.force ?? false, confirm: confirmation(flags, `Remove node ${name} anyway?`) };

@@ -1,6 +1,6 @@
 /** `flotilla node add`, `stop` and `start`. */
 import { OperatingError, systemClock } from '@flotilla/base';
-import { type LocalNodeContext, addLocalNode, startLocalNode, stopLocalNode } from '@flotilla/cluster/machine';
+import { type LocalNodeContext, addLocalNode, startLocalNode, stopLocalNode } from '@flotilla/local-cluster/nodes';
 import { type TimeoutFlag, createPodWait } from '../terminal/pod-wait.ts';
 import {
   type ClusterChoice,

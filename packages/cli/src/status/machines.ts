@@ -1,5 +1,6 @@
 /** `flotilla status` for a cluster of machines: what is wrong comes first. */
-import { type ClusterStatus, faultTolerance } from '@flotilla/cluster/maintenance';
+import { faultTolerance } from '@flotilla/machines';
+import type { ClusterStatus } from '@flotilla/machines/maintenance';
 import { printable, textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import { electionTable } from '../view/elections.ts';

@@ -20,7 +20,7 @@ export async function statusText(choice: KubeconfigChoice, program: ProgramConte
   const kubeconfig = choice.kubeconfig ?? remoteKubeconfig(choice);
   if (!state && kubeconfig === undefined) return await localStatus(choice);
   const [{ clusterStatus, machineStatus }, { renderMachines }] = await Promise.all([
-    import('@flotilla/cluster/maintenance'),
+    import('@flotilla/machines/maintenance'),
     import('./machines.ts'),
   ]);
   if (state) return renderMachines(await machineStatus(machineContext({ stateDir: state.root }, program)));

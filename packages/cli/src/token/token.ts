@@ -1,6 +1,7 @@
 /** `flotilla token create`, `list` and `revoke`. Each returns what to print. */
 import { OperatingError, durationMs, durationProblem } from '@flotilla/base';
-import { type MachineRole, checkJoinable, createJoinString, listTokens, revokeToken } from '@flotilla/cluster/tokens';
+import type { MachineRole } from '@flotilla/machines';
+import { checkJoinable, createJoinString, listTokens, revokeToken } from '@flotilla/machines/tokens';
 import { textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import { withClient } from '../cluster-choice/with-client.ts';

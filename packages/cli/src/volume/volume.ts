@@ -8,7 +8,7 @@ import {
   listClaims,
   moveClaim,
   resetClaim,
-} from '@flotilla/cluster/maintenance';
+} from '@flotilla/cluster/volumes';
 import { printable, textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';

@@ -1,7 +1,8 @@
 /** Serves `leader`, `kill` and `restart` of a replicated test cluster, in the process of its supervisor. */
 import { OperatingError, messageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
-import type { LocalCluster } from '@flotilla/cluster';
-import { findLeader, leaderRoles, openElectionReader } from '@flotilla/cluster/observe';
+import { openElectionReader } from '@flotilla/cluster/observe';
+import type { LocalCluster } from '@flotilla/local-cluster';
+import { findLeader, leaderRoles } from '@flotilla/local-cluster/leaders';
 
 export interface FailoverRequest {
   readonly type: 'leader' | 'kill' | 'restart';

@@ -2,7 +2,8 @@
 import { type Clock, OperatingError, markHandled, sleep } from '@flotilla/base';
 import type { Outputs, Shared } from '../manager/component.ts';
 import type { ProcessControl, ProcessEvent } from '../manager/supervised-process.ts';
-import { planComponents } from '../plan/catalog.ts';
+import type { Catalog } from '../plan/catalog.ts';
+import { planComponents } from '../plan/planner.ts';
 import type { ClusterSpec } from '../spec.ts';
 import type { RunningProcess } from '../state/running-file.ts';
 import { type LaunchContext, launch } from './launch.ts';
@@ -15,9 +16,9 @@ export interface AssemblyOptions extends Pick<LaunchContext, 'clock' | 'randomne
   readonly onProblem?: (component: string, problem: string | undefined) => void;
 }
 
-export interface Assembly {
+export interface Assembly<Spec extends ClusterSpec = ClusterSpec> {
   /** Reconciles the running components with a changed spec. */
-  apply(spec: ClusterSpec): void;
+  apply(spec: Spec): void;
   /**
    * Resolves when all components of these kinds are ready. Default: all kinds. Add-ons are not waited for.
    * @throws the error of any component that failed
@@ -37,7 +38,11 @@ export interface Assembly {
 }
 
 /** Starts bringing up all of a cluster's components on this machine. The state directory must exist. */
-export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions): Assembly {
+export function assembleCluster<Spec extends ClusterSpec>(
+  firstSpec: Spec,
+  catalog: Catalog<NoInfer<Spec>>,
+  options: AssemblyOptions,
+): Assembly<Spec> {
   let spec = firstSpec;
   let outputs: Outputs = {};
   let shared: Shared = {};
@@ -46,7 +51,7 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
   const failed = new Promise<never>((_, reject) => (onFailure = reject));
   markHandled(failed);
 
-  const reconcile = (): void => manager.apply(planComponents(spec, { outputs, renewals }));
+  const reconcile = (): void => manager.apply(planComponents(spec, catalog, { outputs, renewals }));
   const acceptorOf: LaunchContext['acceptorOf'] = (name) =>
     manager.components.find(({ plan }) => plan.name === name)?.instance?.acceptor;
   const manager = createPlanManager({
@@ -57,7 +62,17 @@ export function assembleCluster(firstSpec: ClusterSpec, options: AssemblyOptions
       const { restart } = spec.supervision;
       const retriesStart =
         plan.addon !== undefined || (plan.placement === 'process' && spec.supervision.retriesStart === true);
-      return launch(plan, { ...options, shared, restart, retriesStart, onEvent, onProblem, onFailure, acceptorOf });
+      return launch(plan, {
+        ...options,
+        catalog,
+        shared,
+        restart,
+        retriesStart,
+        onEvent,
+        onProblem,
+        onFailure,
+        acceptorOf,
+      });
     },
     onReady(_, instance) {
       shared = { ...shared, ...instance.shared };

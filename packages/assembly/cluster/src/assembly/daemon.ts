@@ -7,7 +7,8 @@ import { saveCodeCache } from '../code-cache.ts';
 import { type ComponentInput, type Daemon, type Started, startDaemon } from '../manager/component.ts';
 import { acceptFromSupervisor } from '../manager/hand-over.ts';
 import { tellSupervisor } from '../manager/supervised-process.ts';
-import { catalog } from '../plan/catalog.ts';
+import type { CatalogEntry } from '../plan/catalog.ts';
+import { standardComponents } from '../plan/standard-components.ts';
 
 export type { Daemon } from '../manager/component.ts';
 
@@ -19,7 +20,8 @@ export interface DaemonCommand {
   load(): Promise<Daemon>;
 }
 
-export const daemons = catalog.filter((entry): entry is DaemonCommand => entry.summary !== undefined);
+const standardEntries: readonly CatalogEntry[] = Object.values(standardComponents);
+export const daemons = standardEntries.filter((one): one is DaemonCommand => one.summary !== undefined);
 
 /** The supervisor passes a plan's options as JSON in this flag, so that no value needs quoting. Users' flags follow it. */
 export const optionsFlag = '--planned-options=';

@@ -7,6 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Logger, endAfter, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import { type AdminClients, provided } from '../manager/component.ts';
+import type { Catalog } from '../plan/catalog.ts';
+import { standardComponents } from '../plan/standard-components.ts';
 import { type ClusterSpec, type StoreSpec, kubernetesTimings, loopback } from '../spec.ts';
 import { makeStateDirectory, stateDirectoryAt } from '../state/state-directory.ts';
 import { type Assembly, assembleCluster } from './assemble.ts';
@@ -26,6 +28,19 @@ export interface EphemeralCluster extends Pick<Assembly, 'failed' | 'close'> {
   readonly kubeconfig: string;
 }
 
+export const ephemeralCatalog: Catalog = {
+  entries: [
+    standardComponents.tokens,
+    standardComponents.kubeconfigs,
+    standardComponents.memoryBrain,
+    standardComponents.apiServer,
+    standardComponents.scheduler,
+    standardComponents.controllers,
+    standardComponents.simulatedNodes,
+    standardComponents.admin,
+  ],
+};
+
 export function ephemeralSpec(options: EphemeralClusterOptions, stateDirectory: string): ClusterSpec {
   const { store, controllers, nodes, apiServer } = options;
   const server = {
@@ -36,7 +51,7 @@ export function ephemeralSpec(options: EphemeralClusterOptions, stateDirectory: 
   return {
     name: 'flotilla',
     stateDirectory,
-    machines: [{ name: 'localhost', address: loopback, server, simulatedNodes: nodes }],
+    machines: [{ name: 'localhost', address: loopback, isAdmin: true, server, simulatedNodes: nodes }],
     store,
     authentication: 'tokens',
     apiServer: { certSans: [loopback], options: apiServer },
@@ -55,7 +70,7 @@ export async function startEphemeralCluster(options: EphemeralClusterOptions): P
   try {
     makeStateDirectory(state);
     const system = { clock: systemClock, randomness: systemRandomness, env: {}, logger };
-    const assembly = assembleCluster(ephemeralSpec(options, state.root), system);
+    const assembly = assembleCluster(ephemeralSpec(options, state.root), ephemeralCatalog, system);
     await assembly.ready().catch((error: unknown) => endAfter(error, [() => assembly.close()]));
     return {
       admin: provided(assembly.shared.admin, "the administrator's client"),

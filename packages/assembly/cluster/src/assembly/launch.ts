@@ -13,6 +13,8 @@ import {
   sleep,
 } from '@flotilla/base';
 import type { Acceptor } from '@flotilla/network';
+import { sizedEnvironment } from '../components/v8-flags.ts';
+import type { ComponentInstance } from '../manager/component-manager.ts';
 import {
   type AnyComponent,
   type ComponentContext,
@@ -20,8 +22,6 @@ import {
   type Started,
   startComponent,
 } from '../manager/component.ts';
-import { sizedEnvironment } from '../components/v8-flags.ts';
-import type { ComponentInstance } from '../manager/component-manager.ts';
 import {
   type ProcessControl,
   type ProcessEvent,
@@ -29,7 +29,7 @@ import {
   startSupervisedProcess,
 } from '../manager/supervised-process.ts';
 import { packageFiles } from '../package-files.ts';
-import { loadComponent } from '../plan/catalog.ts';
+import { type Catalog, loadComponent } from '../plan/catalog.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
 import { optionsFlag } from './daemon.ts';
 
@@ -44,6 +44,8 @@ export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | '
 }
 
 export interface LaunchContext extends Pick<ComponentContext, 'onProblem' | 'acceptorOf'> {
+  /** Has the component's code. */
+  readonly catalog: Catalog<never>;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly env: ComponentContext['env'];
@@ -95,7 +97,7 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
   const logger = (level: LogLevel = 'info'): Logger =>
     fd === undefined ? context.logger.child({ source: name }) : createLogger({ component: name, level, fd });
   const closing = new AbortController();
-  const starting = loadComponent(kind).then(start);
+  const starting = loadComponent(context.catalog, kind).then(start);
   let started: Started | undefined;
   let state: ProcessState = 'starting';
   const acceptor: Acceptor = {

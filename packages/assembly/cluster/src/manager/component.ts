@@ -143,19 +143,6 @@ export function adminApi({ shared }: ComponentContext): ApiClient {
   return provided(shared.admin, "the administrator's client").api;
 }
 
-/** The cluster namespaces can't be created on this machine. */
-export class SandboxUnavailableError extends OperatingError {
-  readonly reason: string;
-  /** Advice for the user. */
-  readonly remedy: string;
-
-  constructor({ reason, remedy }: { readonly reason: string; readonly remedy: string }) {
-    super('SANDBOX_UNAVAILABLE', `a trial pod did not start: ${reason}; ${remedy}`);
-    this.reason = reason;
-    this.remedy = remedy;
-  }
-}
-
 export interface ComponentInput {
   /** From a plan. With them, environment variables are not read: one that is meant for somebody's etcd must not reach our members. */
   readonly options?: object | undefined;

@@ -2,9 +2,7 @@
 import { type Node, type Pod, findCondition, isReady, nodes, pods } from '@flotilla/api';
 import { type ApiClient, evictPod, isTooManyRequests, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { endAfter } from '@flotilla/base';
-import { type MachineContext, waitUntil } from '../../../machines/src/context.ts';
-
-type DrainContext = Pick<MachineContext, 'clock' | 'signal' | 'report'>;
+import { type CommandContext, waitUntil } from '../wait-until.ts';
 
 /** Undefined if there is no such node. */
 export function findNode(api: ApiClient, name: string, signal: AbortSignal): Promise<Node | undefined> {
@@ -29,7 +27,7 @@ async function podsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Pr
  * because its pods would never terminate. A drain that fails is undone as far as it can be: the node is uncordoned.
  * @throws OperatingError `NOT_READY`, naming the pods that are left
  */
-export async function drainNode(api: ApiClient, name: string, context: DrainContext): Promise<void> {
+export async function drainNode(api: ApiClient, name: string, context: CommandContext): Promise<void> {
   const { signal, report } = context;
   const node = await findNode(api, name, signal);
   if (whyNotReady(node) !== undefined) return;

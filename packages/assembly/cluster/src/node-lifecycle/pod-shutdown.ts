@@ -1,7 +1,7 @@
 /**
  * The client of a kubelet's shutdown socket, through which a supervisor or a command has the node's pods stopped while the
  * rest of the cluster still serves them. Both sides send lines of JSON. Any number of clients may follow one shutdown, and
- * each of them may cut it short. `components/worker/kubelet-shutdown.ts` is the server.
+ * each of them may cut it short. `components/node/kubelet-shutdown.ts` is the server.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';

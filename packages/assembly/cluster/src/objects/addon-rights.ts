@@ -1,7 +1,7 @@
 /** The rights of an add-on's controller, and those that the built-in roles `view` and `edit` gain on its kind. */
 import { clusterRoles, type rbacV1, roleBindings, roles } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
-import { type WantedObject, grant, user } from '../../../machines/src/trust/objects.ts';
+import { type WantedObject, grant, userSubject } from './wanted-objects.ts';
 
 interface AddonRights {
   /** The controller's user, and the name of its roles. */
@@ -24,13 +24,13 @@ export function addonRights({ name, electionName, controllerRules, kind }: Addon
     { verbs: ['get', 'update'], ...leases, resourceNames: [electionName] },
   ];
   return [
-    ...grant(name, user(name), [
+    ...grant(name, userSubject(name), [
       ...controllerRules,
       { verbs: ['get', 'lease'], nonResourceURLs: ['/flotilla/elections'] },
       { verbs: ['campaign'], nonResourceURLs: [`/flotilla/elections/${electionName}`] },
     ]),
     { type: roles, object: { metadata: inKubeSystem, rules: leaseRules } },
-    { type: roleBindings, object: { metadata: inKubeSystem, roleRef, subjects: [user(name)] } },
+    { type: roleBindings, object: { metadata: inKubeSystem, roleRef, subjects: [userSubject(name)] } },
     ...Object.entries(userVerbs).flatMap(([role, verbs]) => {
       if (!kind) return [];
       const labels = { [`rbac.authorization.k8s.io/aggregate-to-${role}`]: 'true' };

@@ -1,8 +1,8 @@
 /** Keeps the objects that a cluster writes for itself. */
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { type Running, allEnded, createTaskGroup, isRecord, messageOf, sleep } from '@flotilla/base';
-import type { WantedObject } from '../../../machines/src/trust/objects.ts';
 import { type ComponentContext, adminApi } from '../manager/component.ts';
+import type { WantedObject } from './wanted-objects.ts';
 
 /** Objects that somebody has deleted or edited are back after this long. */
 const resyncMs = 60_000;

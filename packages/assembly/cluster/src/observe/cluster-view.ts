@@ -6,10 +6,6 @@ import type { EtcdClient } from '@flotilla/etcd-client';
 import type { AdminClients } from '../manager/component.ts';
 import { type ElectionReader, readElections } from './elections.ts';
 
-export { type ElectionReader, followElections, openElectionReader, readElections } from './elections.ts';
-export { type Leader, type LeaderRole, componentKinds, findHeldElection, findLeader, leaderRoles } from '../../../local-cluster/src/leaders.ts';
-export { openAdminClients, openStoreClient } from '../components/admin.ts';
-
 export interface MemberView {
   readonly endpoint: string;
   readonly status: 'leader' | 'follower' | 'no leader' | 'down';

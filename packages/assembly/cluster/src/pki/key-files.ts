@@ -9,7 +9,7 @@ import { replaceFile } from '../state/state-directory.ts';
 export const kubeletAuthority = 'kubelet-ca';
 /** The EncryptionConfiguration. */
 export const encryptionFile = 'encryption.json';
-/** Present once the cluster was restored or recovered: `backup/generation.ts`. */
+/** Present once the cluster was restored or recovered: `trust/generation.ts` in `machines`. */
 export const generationFile = 'generation';
 
 /** Paths relative to `state.pki`. A cluster has either `store/` or the `datastore` files. `ca.key` is written last. */

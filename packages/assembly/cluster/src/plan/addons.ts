@@ -1,22 +1,78 @@
 /**
  * The list of all add-ons. To add one, add an entry: `flotilla addons` then knows it, and its components are loaded and
- * run only while it is enabled. A controller is one component, in the group `control-plane`.
+ * run only while it is enabled.
  */
 import type { AddonSwitch } from '@flotilla/api';
-import * as dataPlane from '../../../machines/src/plan/data-plane.ts';
-import { type CatalogEntry, entry } from './entry.ts';
-import * as gateway from '../../../local-cluster/src/plan/localhost.ts';
-import { admin } from './planning.ts';
-import * as server from './control-plane.ts';
+import type { CapacityOptions } from '../components/addons/capacity.ts';
+import type { MulticlusterOptions } from '../components/addons/multicluster.ts';
+import type { CertificateSpec } from '../pki/cluster-certificates.ts';
+import type { ClusterSpec } from '../spec.ts';
+import { type CatalogEntry, entry } from './catalog.ts';
+import { frontProxy, replicaSettings } from './control-plane.ts';
+import {
+  type Identity,
+  type PlanInput,
+  type Planned,
+  admin,
+  adminClient,
+  certificate,
+  kubeconfigOf,
+} from './planning.ts';
 
 export interface Addon extends AddonSwitch {
   /** Its line in `flotilla addons list`. */
   readonly summary: string;
   /** The name of a CustomResourceDefinition that `flotilla addons enable` waits for. */
   readonly definition?: string;
-  /** Absent if it is part of the API server, which reads the setting at each request. */
-  readonly components?: readonly CatalogEntry[];
+  /** Its controller in every kind of cluster. Absent if it is part of the API server, or if each kind has its own components for it. */
+  readonly controller?: CatalogEntry;
 }
+
+const capacityIdentity: Identity = { id: 'capacity', user: 'flotilla:capacity' };
+
+const composeIdentity: Identity = { id: 'compose', user: 'flotilla:compose' };
+
+const multiclusterIdentity: Identity = { id: 'multicluster', user: 'flotilla:multicluster' };
+
+const hubIdentity: Identity = { id: 'multicluster-hub', user: 'flotilla:multicluster-hub' };
+
+const hubCertificate: CertificateSpec = {
+  id: 'multicluster-hub-serving',
+  subject: { commonName: 'clusternet-hub' },
+  purpose: { type: 'server', hosts: ['clusternet-hub.clusternet-system.svc'] },
+};
+
+/** The add-ons' controllers, for the kinds of cluster that extend them. */
+export const addonControllers = {
+  capacity: entry({
+    kind: 'capacity',
+    load: async () => (await import('../components/addons/capacity.ts')).capacity,
+    restartsOnRenewal: true,
+    identities: () => [capacityIdentity],
+    plan: (input) => planController(input, capacityIdentity),
+  }),
+  compose: entry({
+    kind: 'compose',
+    load: async () => (await import('../components/addons/compose.ts')).compose,
+    restartsOnRenewal: true,
+    identities: () => [composeIdentity],
+    plan: (input) => planController(input, composeIdentity),
+  }),
+  multicluster: entry({
+    kind: 'multicluster',
+    load: async () => (await import('../components/addons/multicluster.ts')).multicluster,
+    restartsOnRenewal: true,
+    identities: () => [multiclusterIdentity, hubIdentity],
+    certificates: () => [hubCertificate],
+    plan: planMulticluster,
+  }),
+  multiclusterAgent: entry({
+    kind: 'multicluster-agent',
+    load: async () => (await import('../components/addons/multicluster-agent.ts')).multiclusterAgent,
+    restartsOnRenewal: true,
+    plan: (input) => planController(input, admin),
+  }),
+};
 
 export const addons: readonly Addon[] = [
   {
@@ -24,106 +80,71 @@ export const addons: readonly Addon[] = [
     isOffByDefault: true,
     summary: 'VerticalPodAutoscalers, and unused resources for batch pods',
     definition: 'verticalpodautoscalers.autoscaling.k8s.io',
-    components: [
-      entry({
-        kind: 'capacity',
-        restartsOnRenewal: true,
-        group: 'control-plane',
-        load: async () => (await import('../components/addons/capacity.ts')).capacity,
-        identities: () => [server.capacityIdentity],
-        plan: (input) => server.planAddon(input, server.capacityIdentity),
-      }),
-    ],
+    controller: addonControllers.capacity,
   },
   {
     name: 'compose',
     isOffByDefault: true,
     summary: 'StackServices, for `flotilla compose` and `flotilla docker-env`',
-    components: [
-      entry({
-        kind: 'compose',
-        restartsOnRenewal: true,
-        group: 'control-plane',
-        load: async () => (await import('../components/addons/compose.ts')).compose,
-        identities: () => [server.composeIdentity],
-        plan: server.planCompose,
-      }),
-    ],
+    controller: addonControllers.compose,
   },
   { name: 'dashboard', summary: 'the web dashboard' },
-  {
-    name: 'ingress',
-    summary: 'the ingress controller, and the default IngressClass',
-    components: [
-      entry({
-        kind: 'ingress',
-        group: 'agent',
-        summary: 'run an ingress controller',
-        load: async () => (await import('../components/node/ingress.ts')).ingress,
-        identities: dataPlane.ingressIdentities,
-        plan: dataPlane.planIngress,
-      }),
-      entry({
-        kind: 'host-ingress',
-        load: async () => (await import('../../../local-cluster/src/components/host-access.ts')).hostIngress,
-        plan: gateway.planHostIngress,
-      }),
-    ],
-  },
+  { name: 'ingress', summary: 'the ingress controller, and the default IngressClass' },
   { name: 'metrics', summary: 'metrics.k8s.io, for `kubectl top` and autoscalers' },
   {
     name: 'multicluster',
     isOffByDefault: true,
     summary: 'makes this cluster a parent of others, for `flotilla clusters`',
     definition: 'subscriptions.apps.clusternet.io',
-    components: [
-      entry({
-        kind: 'multicluster',
-        restartsOnRenewal: true,
-        group: 'control-plane',
-        load: async () => (await import('../components/addons/multicluster.ts')).multicluster,
-        identities: () => [server.multiclusterIdentity, server.hubIdentity],
-        certificates: () => [server.hubCertificate],
-        plan: server.planMulticluster,
-      }),
-    ],
+    controller: addonControllers.multicluster,
   },
   {
     name: 'multicluster-agent',
     isOffByDefault: true,
     summary: "this cluster's link to its parent, after `flotilla clusters join`",
-    components: [
-      entry({
-        kind: 'multicluster-agent',
-        restartsOnRenewal: true,
-        group: 'control-plane',
-        load: async () => (await import('../components/addons/multicluster-agent.ts')).multiclusterAgent,
-        plan: (input) => server.planAddon(input, admin),
-      }),
-    ],
+    controller: addonControllers.multiclusterAgent,
   },
-  {
-    name: 'registry',
-    isOffByDefault: true,
-    summary: "a registry that feeds a local cluster's image store",
-    components: [
-      entry({
-        kind: 'image-registry',
-        load: async () => (await import('../../../local-cluster/src/components/image-registry.ts')).imageRegistry,
-        plan: gateway.planImageRegistry,
-      }),
-    ],
-  },
-  {
-    // The provisioner is part of the controller manager, and reads the setting itself.
-    name: 'storage',
-    summary: 'the provisioner of local volumes, and the default StorageClass',
-    components: [
-      entry({
-        kind: 'storage-class',
-        load: async () => (await import('../../../local-cluster/src/components/default-objects.ts')).storageClass,
-        plan: gateway.planStorageClass,
-      }),
-    ],
-  },
+  { name: 'registry', isOffByDefault: true, summary: "a registry that feeds a local cluster's image store" },
+  // The provisioner is part of the controller manager, and reads the setting itself.
+  { name: 'storage', summary: 'the provisioner of local volumes, and the default StorageClass' },
 ];
+
+/**
+ * Returns the catalog entries of all add-ons, each marked with the switch that enables it.
+ * @param own name of an add-on → the entry that a kind of cluster has for it, in place of its `controller`
+ */
+export function addonEntries<Spec extends ClusterSpec>(
+  own: Readonly<Record<string, CatalogEntry<Spec>>>,
+): readonly CatalogEntry<Spec>[] {
+  return addons.flatMap(({ name, isOffByDefault, controller }) => {
+    const found = own[name] ?? controller;
+    return found ? { ...found, addon: { name, isOffByDefault } } : [];
+  });
+}
+
+function planController(input: PlanInput, identity: Identity): readonly Planned<CapacityOptions>[] {
+  const { spec, machine } = input;
+  if (!machine.isAdmin) return [];
+  const options = {
+    kubeconfig: kubeconfigOf(input, identity),
+    userName: identity.user,
+    identity: machine.name,
+    leaseTtlSeconds: spec.timings.electionTtlSeconds,
+    replicas: replicaSettings(input, 1),
+  };
+  return [{ ...adminClient, options }];
+}
+
+function planMulticluster(input: PlanInput): readonly Planned<MulticlusterOptions>[] {
+  const hub = {
+    kubeconfig: kubeconfigOf(input, hubIdentity),
+    userName: hubIdentity.user,
+    port: 0,
+    serving: certificate(input, hubCertificate.id),
+    frontProxyAuthority: certificate(input, frontProxy.issuer).certificate,
+  };
+  return planController(input, multiclusterIdentity).map((planned) => ({
+    ...planned,
+    options: { ...planned.options, hub },
+  }));
+}

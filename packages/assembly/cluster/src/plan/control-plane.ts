@@ -1,44 +1,39 @@
 /** Plans the components of a server: member, API server, scheduler and controller manager. */
 import type { apiServer } from '../components/control-plane/apiserver.ts';
 import type { brain } from '../components/control-plane/brain.ts';
-import type { CapacityOptions } from '../components/addons/capacity.ts';
-import type { OptionsOf } from '../manager/component.ts';
-import type { ComposeOptions } from '../components/addons/compose.ts';
 import type { controllers } from '../components/control-plane/controllers.ts';
-import type { JoinObjectsOptions } from '../../../machines/src/components/join-objects.ts';
-import type { MulticlusterOptions } from '../components/addons/multicluster.ts';
-import type { ReplicaSettings } from '../components/replication.ts';
 import type { scheduler } from '../components/control-plane/scheduler.ts';
+import type { ReplicaSettings } from '../components/replication.ts';
+import type { OptionsOf } from '../manager/component.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';
-import { type ClusterSpec, type StoreTlsFiles, gatewayApiPort, loopback } from '../spec.ts';
-import { secureApiServerOptions, secureControllersOptions } from '../../../machines/src/trust/secure-options.ts';
-import { hostControllersOptions } from '../../../machines/src/plan/data-plane.ts';
+import type { ClusterSpec, StoreTlsFiles } from '../spec.ts';
 import {
   type Identity,
   type PlanInput,
   type Planned,
+  apiClient,
   certificate,
   clusterIdOf,
+  componentPorts,
   dualStack,
-  hasOwnMember,
   kubeconfigOf,
   memberUrl,
   monitoringOptions,
-  portsOf,
-  serverClient,
+  prefersFirstEndpoint,
   sharedCertificate,
   storeEndpoints,
   storeTls,
   tokenFile,
 } from './planning.ts';
 
-type MemberOptions = OptionsOf<typeof brain>;
+export type PlannedMemberOptions = OptionsOf<typeof brain>;
+export type PlannedControllersOptions = OptionsOf<typeof controllers>;
 type ApiServerOptions = OptionsOf<typeof apiServer>;
 
 const serverGraceMs = 400;
 
-export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] {
+export function planMember(input: PlanInput): readonly Planned<PlannedMemberOptions>[] {
   const { spec, state, machine } = input;
   const member = machine.server?.member;
   if (!member || spec.store.type !== 'replicated') return [];
@@ -51,7 +46,7 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
     });
   const peers = peersAt(firstPeerPorts);
   const moved = peersAt().filter((peer) => !peers.includes(peer));
-  const options: MemberOptions = {
+  const options: PlannedMemberOptions = {
     name,
     'data-dir': state.brain(name),
     'listen-client-urls': [memberUrl(spec, machine, clientPort)],
@@ -70,16 +65,12 @@ export function planMember(input: PlanInput): readonly Planned<MemberOptions>[] 
     // The log is in memory too. Frequent truncations keep it near the 5,000 entries that slow followers may need.
     'snapshot-count': 1_000,
     ...memberTls(input),
-    // A host checks for itself (membership/voters.ts). etcd's checks let a dead member block its own replacement.
-    ...(machine.host && { 'strict-reconfig-check': false, 'max-learners': 32, 'follow-peer-urls': true }),
-    // A host with several addresses may dial from another than its member's.
-    ...(machine.host && { 'peer-skip-client-san-verification': true }),
   };
   const serves = `${machine.address}:${clientPort}`;
   return [{ name, options, serves, waitsFor: ['member-certificates'], stopGraceMs: serverGraceMs }];
 }
 
-function memberTls(input: PlanInput): MemberOptions {
+function memberTls(input: PlanInput): PlannedMemberOptions {
   const [server, peer] = [storeTls(input, 'member-server'), storeTls(input, 'member-peer')];
   if (!server || !peer) return {};
   return {
@@ -102,7 +93,7 @@ export function planMemoryMember(input: PlanInput): readonly Planned<StoreTlsFil
   return [{ options, waitsFor: ['tokens'], stopGraceMs: serverGraceMs }];
 }
 
-const frontProxy = { id: 'front-proxy-client', issuer: 'front-proxy-ca' } as const;
+export const frontProxy = { id: 'front-proxy-client', issuer: 'front-proxy-ca' } as const;
 const kubeletClient = 'apiserver-kubelet-client';
 
 export function apiServerCertificates({ apiServer: { certSans } }: ClusterSpec): readonly CertificateSpec[] {
@@ -134,11 +125,11 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     'etcd-cafile': store?.authority,
     'etcd-certfile': store?.certificate,
     'etcd-keyfile': store?.key,
-    'etcd-prefer-first': hasOwnMember(machine),
-    'bind-address': machine.host ? '0.0.0.0' : machine.address,
+    'etcd-prefer-first': prefersFirstEndpoint(spec),
+    'bind-address': machine.address,
     'secure-port': port,
     ...(spec.authentication === 'tokens' ? tokenOptions(input) : certificateOptions(input)),
-    'service-cluster-ip-range': dualStack(spec.network.serviceCidr, spec.network.ipv6?.serviceCidr),
+    'service-cluster-ip-range': dualStack(spec.network.serviceCidr, spec.network.ipv6ServiceCidr),
     'default-not-ready-toleration-seconds': spec.timings.notReadyEvictionSeconds ?? spec.timings.podEvictionSeconds,
     'default-unreachable-toleration-seconds': spec.timings.podEvictionSeconds,
     'service-account-issuer': ['https://kubernetes.default.svc.cluster.local'],
@@ -147,8 +138,6 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     // kube-apiserver's defaults let an audit log fill the disk.
     'audit-log-maxsize': 100,
     'audit-log-maxbackup': 5,
-    ...networkOptions(input),
-    ...(machine.host && { ...secureApiServerOptions(state), 'shared-images-dir': state.sharedImages }),
     ...spec.apiServer.options,
   };
   return [
@@ -157,21 +146,11 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
       options,
       argv: (spec.apiServer.flags ?? []).map((flag) => flag.replaceAll('{name}', name)),
       serves: `${machine.address}:${port}`,
-      waitsFor: ['certificates', 'tokens', 'namespaces', 'memory-brain'],
+      waitsFor: ['certificates', 'tokens', 'memory-brain'],
       uses: ['brain', 'api-load-balancer'],
       stopGraceMs: serverGraceMs,
     },
   ];
-}
-
-function networkOptions({ spec, state, machine }: PlanInput): ApiServerOptions {
-  if (machine.host) return { 'advertise-address': machine.address };
-  if (!spec.network.gateway) return {};
-  return {
-    'egress-selector-config-file': state.egress,
-    'advertise-address': spec.network.gateway.address,
-    'advertise-port': gatewayApiPort,
-  };
 }
 
 function tokenOptions(input: PlanInput): ApiServerOptions {
@@ -208,9 +187,9 @@ function certificateOptions(input: PlanInput): ApiServerOptions {
   };
 }
 
-/** A local cluster knows its replicas in advance. A server learns of its peers while it runs. */
-function replicaSettings({ state, machine }: PlanInput, replicas: number): ReplicaSettings {
-  return machine.host
+/** @param replicas the number of the component's replicas in the spec */
+export function replicaSettings({ spec, state }: PlanInput, replicas: number): ReplicaSettings {
+  return spec.discoversReplicas
     ? { 'leader-elect-server-state-dir': state.root }
     : { 'leader-elect-sole-replica': replicas === 1 };
 }
@@ -230,17 +209,17 @@ export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<type
     'leader-elect-lease-duration': `${spec.timings.electionTtlSeconds}s`,
     ...replicaSettings(input, spec.machines.filter(({ server }) => server?.scheduler).length),
   };
-  return [{ ...serverClient(spec), name, options }];
+  return [{ ...apiClient, name, options }];
 }
 
 export const controllersIdentity: Identity = { id: 'controllers', user: 'system:kube-controller-manager' };
 
-export function planControllers(input: PlanInput): readonly Planned<OptionsOf<typeof controllers>>[] {
+export function planControllers(input: PlanInput): readonly Planned<PlannedControllersOptions>[] {
   const { spec, state, machine } = input;
   if (!machine.server?.controllers) return [];
   const { name } = machine.server.controllers;
   const authority = certificate(input, 'ca');
-  const options: OptionsOf<typeof controllers> = {
+  const options: PlannedControllersOptions = {
     kubeconfig: kubeconfigOf(input, controllersIdentity),
     identity: name,
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
@@ -252,82 +231,16 @@ export function planControllers(input: PlanInput): readonly Planned<OptionsOf<ty
     'pod-eviction-seconds': spec.timings.podEvictionSeconds,
     ...(spec.network.podCidr !== undefined && { 'cluster-cidr': [spec.network.podCidr] }),
     'load-balancer-range': spec.network.loadBalancerCidr,
-    'reserved-node-ports': spec.machines.flatMap(portsOf),
-    'local-volume-directory': spec.runtime && !machine.host ? state.volumes : undefined,
+    'reserved-node-ports': [
+      ...(spec.apiLoadBalancer ? [`${spec.apiLoadBalancer.port}/TCP`] : []),
+      ...spec.machines.flatMap(componentPorts),
+    ],
     'root-ca-file': authority.certificate,
     ...(spec.authentication === 'certificates' && {
       'service-account-private-key-file': state.serviceAccountKeys.privateKey,
       'cluster-signing-cert-file': authority.certificate,
       'cluster-signing-key-file': authority.key,
     }),
-    ...(machine.host && hostControllersOptions(input)),
-    ...(machine.host && secureControllersOptions(state, spec.controllers)),
   };
-  return [{ ...serverClient(spec), name, options }];
-}
-
-export const capacityIdentity: Identity = { id: 'capacity', user: 'flotilla:capacity' };
-export const composeIdentity: Identity = { id: 'compose', user: 'flotilla:compose' };
-
-/** The controller of an add-on runs once in a local cluster, and on each server of a cluster of machines. */
-export function planAddon(input: PlanInput, identity: Identity): readonly Planned<CapacityOptions>[] {
-  const { spec, machine } = input;
-  if (!(machine.gateway ?? (machine.host && machine.server))) return [];
-  const options = {
-    kubeconfig: kubeconfigOf(input, identity),
-    userName: identity.user,
-    identity: machine.name,
-    leaseTtlSeconds: spec.timings.electionTtlSeconds,
-    replicas: replicaSettings(input, 1),
-  };
-  return [{ options, waitsFor: ['admin', 'apiserver', 'api-load-balancer'] }];
-}
-
-export function planCompose(input: PlanInput): readonly Planned<ComposeOptions>[] {
-  const { spec, machine, outputs } = input;
-  const host = machine.gateway && {
-    address: loopback,
-    gateway: spec.network.gateway?.address,
-    hasNftables: outputs.namespaces?.hasNftables ?? false,
-  };
-  return planAddon(input, composeIdentity).map((planned) => ({ ...planned, options: { ...planned.options, host } }));
-}
-
-export const multiclusterIdentity: Identity = { id: 'multicluster', user: 'flotilla:multicluster' };
-export const hubIdentity: Identity = { id: 'multicluster-hub', user: 'flotilla:multicluster-hub' };
-export const hubCertificate: CertificateSpec = {
-  id: 'multicluster-hub-serving',
-  subject: { commonName: 'clusternet-hub' },
-  purpose: { type: 'server', hosts: ['clusternet-hub.clusternet-system.svc'] },
-};
-/** All servers share one APIService, which names one port. */
-const hubPortOnHosts = 6445;
-
-export function planMulticluster(input: PlanInput): readonly Planned<MulticlusterOptions>[] {
-  const hub = {
-    kubeconfig: kubeconfigOf(input, hubIdentity),
-    userName: hubIdentity.user,
-    port: input.machine.host ? hubPortOnHosts : 0,
-    serving: certificate(input, hubCertificate.id),
-    frontProxyAuthority: certificate(input, frontProxy.issuer).certificate,
-  };
-  return planAddon(input, multiclusterIdentity).map((planned) => ({
-    ...planned,
-    options: { ...planned.options, hub },
-  }));
-}
-
-export function planJoinObjects(input: PlanInput): readonly Planned<JoinObjectsOptions>[] {
-  const { spec, machine } = input;
-  if (!machine.host || !machine.server?.apiServer) return [];
-  const { serviceCidr, podCidr, dns } = spec.network;
-  const options = {
-    clusterName: spec.name,
-    serviceCidr,
-    podCidr,
-    dnsAddress: dns?.address,
-    address: `${machine.address}:${machine.server.apiServer.port}`,
-    authorityFile: certificate(input, 'ca').certificate,
-  };
-  return [{ options, waitsFor: ['admin', 'apiserver'] }];
+  return [{ ...apiClient, name, options }];
 }

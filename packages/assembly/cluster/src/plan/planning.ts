@@ -1,23 +1,23 @@
 /** The vocabulary of plans: what a catalog entry is given and returns, and the addresses and files that several of them need. */
 import { join } from 'node:path';
 import type { AddonSwitch } from '@flotilla/api';
-import type { Outputs } from '../manager/component.ts';
 import type { ManagedComponent } from '../manager/component-manager.ts';
+import type { Outputs } from '../manager/component.ts';
 import { type CertificateFiles, type CertificateSpec, certificateFiles } from '../pki/cluster-certificates.ts';
-import { type ClusterSpec, type Machine, type StoreTlsFiles, gatewayApiPort, loopback } from '../spec.ts';
+import { type ClusterSpec, type Machine, type StoreTlsFiles, loopback } from '../spec.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 
 /** Members and kubelets reject data that was written under another id. */
 export const clusterIdOf = ({ name, firstName = name }: ClusterSpec): string => `flotilla-${firstName}`;
 
-export interface ClusterInput {
-  readonly spec: ClusterSpec;
+export interface ClusterInput<Spec extends ClusterSpec = ClusterSpec> {
+  readonly spec: Spec;
   readonly state: StateDirectory;
   /** Outputs of the components that are ready. An option that needs a missing output stays unset: its component is still waiting. */
   readonly outputs: Outputs;
 }
 
-export interface PlanInput extends ClusterInput {
+export interface PlanInput<Spec extends ClusterSpec = ClusterSpec> extends ClusterInput<Spec> {
   readonly machine: Machine;
   /** Identities and certificates that all catalog entries ask for. */
   readonly identities: readonly Identity[];
@@ -30,7 +30,7 @@ export interface Identity {
   readonly id: string;
   readonly user: string;
   readonly group?: string;
-  /** Whether it connects from the nodes' network. On a host it has the node's credential instead of its own. */
+  /** Whether it connects from the nodes' network.  */
   readonly onNode?: boolean;
 }
 
@@ -69,31 +69,20 @@ export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, '
  * these get 1.9 s, and API servers and members get 400 ms each.
  */
 export const apiClient = {
-  waitsFor: ['kubeconfigs', 'api-load-balancer', 'node-credential'],
+  waitsFor: ['kubeconfigs', 'api-load-balancer'],
   uses: ['apiserver'],
   stopGraceMs: 1_900,
 };
 
-/** Like `apiClient`, for a daemon of a server. On a host it connects directly to the API server beside it. */
-export function serverClient(spec: ClusterSpec): typeof apiClient {
-  return isHost(spec) ? { ...apiClient, waitsFor: ['apiserver'] } : apiClient;
-}
+/** Dependencies of a component that uses the administrator's client from its start. */
+export const adminClient = { waitsFor: ['admin', 'apiserver', 'api-load-balancer'] };
 
 /** For a component whose start must be awaited at shutdown, because it would leave files or processes behind. */
 export const finishesItsStart = { stopGraceMs: 10_000 };
 
 export const admin: Identity = { id: 'admin', user: 'flotilla-admin', group: 'system:masters' };
 
-/** The id of a host's one credential, which all components of its node share. */
-export const nodeCredential = 'node';
-
-/** True for the spec of one real machine. */
-export function isHost({ machines }: ClusterSpec): boolean {
-  return machines.some((machine) => machine.host);
-}
-
-export function kubeconfigOf({ spec, state }: ClusterInput, { id, onNode = false }: Identity): string {
-  if (onNode && isHost(spec)) return state.kubeconfigOf(nodeCredential);
+export function kubeconfigOf({ state }: ClusterInput, { id }: Identity): string {
   return id === admin.id ? state.kubeconfig : state.kubeconfigOf(id);
 }
 
@@ -127,28 +116,16 @@ export const sharedCertificate = 'shared';
 export const tokenFile = ({ state }: ClusterInput): string => join(state.pki, 'tokens.csv');
 
 /** The ports of the machine's components, such as `6443/TCP`. No load balancer gets them. */
-export function portsOf({ gateway: role, server, worker }: Machine): readonly string[] {
-  const ports = [
-    role?.apiPort,
-    server?.apiServer?.port,
-    server?.member?.clientPort,
-    server?.member?.peerPort,
-    worker?.kubeletPort,
-  ];
+export function componentPorts({ server, worker }: Machine): readonly string[] {
+  const ports = [server?.apiServer?.port, server?.member?.clientPort, server?.member?.peerPort, worker?.kubeletPort];
   return ports.flatMap((port) => (port === undefined ? [] : `${port}/TCP`));
-}
-
-export function gatewayOf({ machines }: ClusterSpec): Machine | undefined {
-  return machines.find((machine) => machine.gateway);
 }
 
 /** The URL in kubeconfigs: the API load balancer's, or else that of the first API server. */
 export function apiUrl({ spec, outputs }: ClusterInput, { onNode = false }: Pick<Identity, 'onNode'> = {}): string {
-  const host = spec.machines[0]?.host;
-  if (onNode && host) return `https://${loopback}:${host.apiPort}`;
-  if (onNode && spec.network.gateway) return `https://${spec.network.gateway.address}:${gatewayApiPort}`;
-  const local = gatewayOf(spec);
-  if (local?.gateway) return `https://${local.address}:${local.gateway.apiPort}`;
+  const balancer = spec.apiLoadBalancer;
+  if (onNode && balancer?.nodeAddress !== undefined) return `https://${balancer.nodeAddress}`;
+  if (balancer) return `https://${loopback}:${balancer.port}`;
   const [first] = apiServersOf(spec);
   return `https://${first?.port === 0 ? outputs.apiServerAddress : `${first?.host}:${first?.port}`}`;
 }
@@ -161,23 +138,20 @@ export function memberUrl({ store }: ClusterSpec, { address }: Pick<Machine, 'ad
   return `${store.type === 'replicated' && !store.tls ? 'http' : 'https'}://${address}:${port}`;
 }
 
-/** The client URLs of the store. On a host, that of its own member comes first. */
+/** The client URLs of the store. Those of the spec's own members come first. */
 export function storeEndpoints({ spec, outputs }: ClusterInput): readonly string[] {
   if (spec.store.type === 'external') return spec.store.endpoints;
   if (spec.store.type === 'memory') return outputs.storeEndpoints ?? [];
-  return spec.machines.flatMap((machine) => {
-    const member = machine.server?.member;
-    const addresses = [machine.address, ...(machine.host?.otherServers ?? [])];
-    return member ? addresses.map((address) => memberUrl(spec, { address }, member.clientPort)) : [];
+  const { otherMembers = [] } = spec.store;
+  return spec.machines.flatMap(({ address: own, server }) => {
+    const member = server?.member;
+    return member ? [own, ...otherMembers].map((address) => memberUrl(spec, { address }, member.clientPort)) : [];
   });
 }
 
-/**
- * True for a host with a member. Its clients stay with that member while it serves, so that another server's death does
- * not stall them. A learner does not serve.
- */
-export function hasOwnMember({ host, server }: Machine): boolean {
-  return host !== undefined && server?.member !== undefined;
+/** Whether clients stay with the first of `storeEndpoints` while it serves. A learner does not serve. */
+export function prefersFirstEndpoint({ store }: ClusterSpec): boolean {
+  return store.type === 'replicated' && store.prefersFirst === true;
 }
 
 /** As `etcdctl` takes them: a URL if the member speaks TLS, else `host:port`. */

@@ -1,4 +1,4 @@
-/** `api-servers.json`: the API servers that a host knows, each as `host:port`, the most recently seen first. */
+/** `api-servers.json`: the API servers that a machine knows, each as `host:port`, the most recently seen first. */
 import { existsSync, readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { followFile } from '@flotilla/base';

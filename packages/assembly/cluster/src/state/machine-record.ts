@@ -1,4 +1,4 @@
-/** `machine.json`: what `init` or `join` decided for a host. Its format version covers the whole state directory. */
+/** `machine.json`: what `init` or `join` decided for a machine. Its format version covers the whole state directory. */
 import { existsSync, readFileSync } from 'node:fs';
 import { OperatingError, isRecord, messageOf } from '@flotilla/base';
 import { type StateDirectory, replaceFile } from './state-directory.ts';
@@ -32,7 +32,7 @@ export interface MachineRecord {
   readonly initialCluster?: string | undefined;
 }
 
-/** @returns undefined if the directory is not a host's. @throws OperatingError `STATE_TOO_NEW`, `STATE_BROKEN` */
+/** @returns undefined if the directory is not a machine's. @throws OperatingError `STATE_TOO_NEW`, `STATE_BROKEN` */
 export function readMachineRecord({ machine: file, root }: StateDirectory): MachineRecord | undefined {
   if (!existsSync(file)) return undefined;
   const broken = (why: string): OperatingError =>

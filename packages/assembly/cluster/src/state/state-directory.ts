@@ -1,6 +1,6 @@
 /**
  * The directory with the files that a cluster must find again: one in the user's state directory (`state-home.ts`)
- * or in `--state-dir`, or `/var/lib/flotilla/` on a host.
+ * or in `--state-dir`, or `/var/lib/flotilla/` on a machine.
  *
  *   kubeconfig           the admin's credential, mode 0600
  *   etcdctl.env          variables with which `etcdctl` reaches the store
@@ -28,9 +28,9 @@
  *   registrations.json   the user's kubeconfigs and service that name this cluster
  *   members.json         the names of a local cluster's members
  *   nodes.json           the nodes that `flotilla node` has added, stopped or removed; `removed-nodes` in older versions
- *   machine.json         a host's role, name and address, and the format version of this directory
- *   api-servers.json     the API servers that a host knows
- *   generation           the newest generation of the cluster that a host has seen, once it was restored
+ *   machine.json         a machine's role, name and address, and the format version of this directory
+ *   api-servers.json     the API servers that a machine knows
+ *   generation           the newest generation of the cluster that a machine has seen, once it was restored
  *   snapshots/           a server's snapshots of the store
  *   restore.json         how far `flotilla restore --repository` has come
  */
@@ -86,7 +86,7 @@ export interface KeyPairFiles {
 /** The directory that marks the top of a project, and holds its pointer. */
 export const projectMarker = '.flotilla';
 export const defaultMachineState = '/var/lib/flotilla';
-/** Exists from the first start of a host's node until `leave` or a reboot. Unlike the machine's record, every user can see it. */
+/** Exists from the first start of a machine's node until `leave` or a reboot. Unlike the machine's record, every user can see it. */
 export const machineRunDirectory = '/run/flotilla';
 
 /** @param base the parent of all clusters' state directories */

@@ -1,6 +1,6 @@
 /** Supervises one child (argument 1, with the log file as argument 2) and prints its pid when it is ready. */
 import { systemClock, systemRandomness } from '@flotilla/base';
-import { startSupervisedProcess } from '@flotilla/cluster';
+import { startSupervisedProcess } from '../../dist/manager/supervised-process.js';
 
 const [child = '', logFile = ''] = process.argv.slice(2);
 const supervised = startSupervisedProcess({

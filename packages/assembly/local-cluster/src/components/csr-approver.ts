@@ -11,9 +11,8 @@ import {
 } from '@flotilla/api';
 import { createInformer, createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAll, ipNumber } from '@flotilla/base';
-import type { WantedObject } from '../../../machines/src/trust/objects.ts';
-import { type Component, adminApi } from '../../../cluster/src/manager/component.ts';
-import { keepObjects } from '../../../cluster/src/objects/ensure-object.ts';
+import { type Component, adminApi } from '@flotilla/cluster';
+import { type WantedObject, keepObjects } from '@flotilla/cluster/objects';
 
 export interface CsrApproverOptions {
   readonly nodes: readonly { readonly name: string; readonly addresses: readonly string[] }[];

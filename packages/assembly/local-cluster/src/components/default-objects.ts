@@ -1,9 +1,8 @@
 /** The objects that a local cluster creates for itself: a default StorageClass, and the Service `kube-dns`. */
-import { endpointSlices, localProvisioner, services, storageClasses } from '@flotilla/api';
-import type { ClusterDns } from '../../../cluster/src/spec.ts';
-import type { WantedObject } from '../../../machines/src/trust/objects.ts';
-import type { Component } from '../../../cluster/src/manager/component.ts';
-import { keepObjects } from '../../../cluster/src/objects/ensure-object.ts';
+import { endpointSlices, services } from '@flotilla/api';
+import type { Component } from '@flotilla/cluster';
+import { type WantedObject, defaultStorageClass, keepObjects } from '@flotilla/cluster/objects';
+import type { ClusterDns } from '../spec.ts';
 
 export interface DefaultObjectsOptions {
   readonly dns: ClusterDns | undefined;
@@ -15,19 +14,6 @@ export const defaultObjects: Component<DefaultObjectsOptions> = {
 
 export const storageClass: Component<object> = {
   start: (_, context) => keepObjects([defaultStorageClass], context),
-};
-
-/** Its volumes are directories. An existing class is left as it is. */
-export const defaultStorageClass: WantedObject = {
-  type: storageClasses,
-  object: {
-    metadata: { name: 'standard', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
-    provisioner: localProvisioner,
-    reclaimPolicy: 'Delete',
-    volumeBindingMode: 'WaitForFirstConsumer',
-    allowVolumeExpansion: true,
-  },
-  isEditable: true,
 };
 
 /** The DNS servers are not pods, so their EndpointSlice is written here too. */

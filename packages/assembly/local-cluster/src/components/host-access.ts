@@ -7,10 +7,10 @@ import { hostname } from 'node:os';
 import { serviceCidrs } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
+import { type Component, type ComponentContext, type Shared, adminApi, provided } from '@flotilla/cluster';
+import { keepObjects } from '@flotilla/cluster/objects';
 import { type ListenAddress, defaultEgressLimits, startBalancer } from '@flotilla/network';
-import type { GatewayRole } from '../../../cluster/src/spec.ts';
-import { type Component, type ComponentContext, type Shared, adminApi, provided } from '../../../cluster/src/manager/component.ts';
-import { keepObjects } from '../../../cluster/src/objects/ensure-object.ts';
+import type { LocalhostSpec } from '../spec.ts';
 
 export interface ApiLoadBalancerOptions {
   readonly listen: ListenAddress;
@@ -51,14 +51,14 @@ export const hostProxy: Component<HostProxyOptions> = {
 
 export interface HostIngressOptions {
   readonly address: string;
-  readonly localhostPorts: GatewayRole['ingressPorts'];
+  readonly localhostPorts: LocalhostSpec['ingressPorts'];
 }
 
 export const hostIngress: Component<HostIngressOptions> = {
   async start(options, context) {
     const [{ startIngress }, { defaultIngressClass }] = await Promise.all([
       import('@flotilla/ingress'),
-      import('../../../machines/src/components/data-plane-objects.ts'),
+      import('@flotilla/cluster/ingress-class'),
     ]);
     const client = adminApi(context);
     const network = context.shared.clusterNetwork?.access ?? ownNetwork;

@@ -3,12 +3,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { configMaps, registryHosting, registryHostingData } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { type Clock, OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
+import { type Component, type ComponentContext, adminApi, isAddonOff, replaceFile } from '@flotilla/cluster';
+import { keepObjects } from '@flotilla/cluster/objects';
 import { defaultImageDirectory } from '@flotilla/oci';
 import { type RegistryServer, startRegistryServer } from '@flotilla/oci/server';
-import { replaceFile } from '../../../cluster/src/state/state-directory.ts';
-import { isAddonOff } from '../../../cluster/src/components/addon-watch.ts';
-import { type Component, type ComponentContext, adminApi } from '../../../cluster/src/manager/component.ts';
-import { keepObjects } from '../../../cluster/src/objects/ensure-object.ts';
 
 export interface ImageRegistryOptions {
   /** Remembers the port, which is part of the images' names. */

@@ -4,6 +4,7 @@
  * through which kubelets reach image registries, and the pods' egress.
  */
 import { type Clock, type EndStep, type Logger, OperatingError, endAfter, endAll, messageOf } from '@flotilla/base';
+import { type Component, type StateDirectory, provided, replaceFile, stateDirectoryAt } from '@flotilla/cluster';
 import { startConnectProxy, startEgress } from '@flotilla/network';
 import { dialForPull } from '@flotilla/oci';
 import {
@@ -21,19 +22,17 @@ import {
   serviceRangeRoutes,
   tryClusterNamespaces,
 } from '@flotilla/runtime';
-import { type GatewayRole, type NetworkSpec, gatewayApiPort } from '../../../cluster/src/spec.ts';
-import { type StateDirectory, replaceFile, stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
-import { type Component, SandboxUnavailableError, provided } from '../../../cluster/src/manager/component.ts';
 import { relayHostDns } from '../sandbox/host-dns.ts';
 import { forwardHostPort, hostName } from '../sandbox/host-ports.ts';
+import { type LocalhostSpec, type SandboxSpec, SandboxUnavailableError, gatewayApiPort } from '../spec.ts';
 
 /** The addresses inside the cluster namespaces. Kept namespaces are recognized by its JSON, so the order of its fields matters. */
-interface SandboxNetwork extends Pick<NetworkSpec, 'ipv6' | 'dns'> {
+interface SandboxNetwork extends Pick<SandboxSpec, 'ipv6' | 'dns'> {
   readonly serviceRange: string;
   readonly nodes: NodeNetworksOptions['nodes'];
 }
 
-export interface NamespacesOptions extends Required<Pick<NetworkSpec, 'gateway'>>, Pick<GatewayRole, 'hostAccess'> {
+export interface NamespacesOptions extends Pick<SandboxSpec, 'gateway'>, Pick<LocalhostSpec, 'hostAccess'> {
   readonly network: SandboxNetwork;
   /** These contain the pod CIDRs of all nodes, also of those that are added later. */
   readonly podCidrs: readonly string[];

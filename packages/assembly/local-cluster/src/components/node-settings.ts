@@ -3,13 +3,12 @@
  * longer has. A kubelet can't: it may neither set `node-role.kubernetes.io/*` nor change its taints.
  */
 import { existsSync, readdirSync } from 'node:fs';
-import { type Node, type Taint, deepEqual, nodes, pods } from '@flotilla/api';
+import { type Node, type Taint, deepEqual, nodes } from '@flotilla/api';
 import { type ApiClient, isConflict, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, messageOf } from '@flotilla/base';
-import type { NodeSettings } from '../../../cluster/src/spec.ts';
-import type { WantedObject } from '../../../machines/src/trust/objects.ts';
-import { type Component, adminApi } from '../../../cluster/src/manager/component.ts';
-import { ensure, keepReconciled } from '../../../cluster/src/objects/ensure-object.ts';
+import { type Component, type NodeSettings, adminApi } from '@flotilla/cluster';
+import { deletePodsOn } from '@flotilla/cluster/node-lifecycle';
+import { type WantedObject, ensure, keepReconciled } from '@flotilla/cluster/objects';
 
 interface ConfiguredNode {
   readonly name: string;
@@ -105,13 +104,4 @@ async function applySettings(
 async function deleteNode(api: ApiClient, name: string, signal: AbortSignal): Promise<void> {
   await unlessNotFound(api.resource(nodes).delete({ name }, {}, { signal }));
   await deletePodsOn(api, name, signal);
-}
-
-/** Deletes the pods of a node that is gone, without waiting for its kubelet. */
-export async function deletePodsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Promise<void> {
-  const { items } = await api.resource(pods).list({ fieldSelector: `spec.nodeName=${nodeName}`, signal });
-  for (const { metadata } of items) {
-    const now = { gracePeriodSeconds: 0, preconditions: { uid: metadata.uid ?? '' } };
-    await unlessNotFound(api.resource(pods).delete(metadata, now, { signal }));
-  }
 }

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { OperatingError, isRecord, messageOf } from '@flotilla/base';
 import { type Path, type Problem, pathText } from '@flotilla/base/schema';
-import { safeParse } from 'valibot';
+import { checkDocument } from '@flotilla/base/schema';
 import { type Document, LineCounter, isNode, parseDocument } from 'yaml';
 import { type ClusterConfig, clusterConfigSchema, formerLoadBalancerField } from './cluster-config.ts';
 import { validateConfig } from './validation.ts';
@@ -24,16 +24,13 @@ export function loadClusterConfig(file: string): ClusterConfig {
 export function parseClusterConfig(source: string, file: string): ClusterConfig {
   const lines = new LineCounter();
   const document = parseDocument(source, { lineCounter: lines });
-  const result = safeParse(clusterConfigSchema, valueOf(document, file));
-  const problems: Problem[] = (result.issues ?? []).map(({ path = [], message }) => ({
-    path: path.map(({ key }) => (typeof key === 'number' ? key : String(key))),
-    message,
-  }));
-  if (result.success) {
-    const { name, images, admissionConfig, schedulerConfig, initialObjects, manifests } = result.output;
-    const absolute = (path: string | null | undefined) => path && resolve(dirname(file), path);
+  const result = checkDocument(clusterConfigSchema, valueOf(document, file));
+  const problems: Problem[] = [...result.problems];
+  if (problems.length === 0) {
+    const { name, images, admissionConfig, schedulerConfig, initialObjects, manifests } = result.value;
+    const absolute = (path: string | undefined) => path && resolve(dirname(file), path);
     const config = {
-      ...result.output,
+      ...result.value,
       name: name ?? basename(file).replace(/\.ya?ml$/, ''),
       images: { ...images, registries: absolute(images.registries) },
       admissionConfig: absolute(admissionConfig),

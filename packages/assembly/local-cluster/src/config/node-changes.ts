@@ -1,13 +1,21 @@
 /** `nodes.json`: how `flotilla node` has changed the nodes of a local cluster's config. */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import * as v from 'valibot';
+import { anyList, anyText, openRecord } from '@flotilla/base/schema';
+import type { StateDirectory } from '@flotilla/cluster';
 import { readRecord, writeRecord } from '../state/records.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
-import { nodeSchema } from './cluster-config.ts';
+import { type NodeConfig, nodeSchema } from './cluster-config.ts';
 
-const schema = v.object({ added: v.array(nodeSchema), stopped: v.array(v.string()), removed: v.array(v.string()) });
+export interface NodeChanges {
+  readonly added: readonly NodeConfig[];
+  readonly stopped: readonly string[];
+  readonly removed: readonly string[];
+}
 
-export type NodeChanges = Readonly<v.InferOutput<typeof schema>>;
+const schema = openRecord<NodeChanges>({
+  added: anyList(nodeSchema),
+  stopped: anyList(anyText),
+  removed: anyList(anyText),
+});
 
 export const noNodeChanges: NodeChanges = { added: [], stopped: [], removed: [] };
 

@@ -7,9 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:net';
 import { type Clock, OperatingError, type Randomness, codeOf, isRecord, sleep } from '@flotilla/base';
 import { pathText } from '@flotilla/base/schema';
-import { loopback } from '../../../cluster/src/spec.ts';
-import { isCopy } from '../../../cluster/src/state/origin.ts';
-import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
+import { type StateDirectory, isCopy, loopback, replaceFile } from '@flotilla/cluster';
 import { type ClusterConfig, type PortUse, formerLoadBalancerField, portUses } from './cluster-config.ts';
 
 const firstPort = 20_000;

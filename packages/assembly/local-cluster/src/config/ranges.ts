@@ -9,10 +9,9 @@ import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { type Randomness, codeOf, endAfter, isRecord, parseIpv4Range } from '@flotilla/base';
+import { type StateDirectory, cidrsOverlap, replaceFile, routedNetworks } from '@flotilla/cluster';
 import { readJson } from '@flotilla/linux';
-import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
 import type { ClusterConfig } from './cluster-config.ts';
-import { overlap, routedNetworks } from '../../../cluster/src/ip-routes.ts';
 
 /** Range → the field of `network` that sets it. A start may end up with either runtime, so it has the ranges of both. */
 const fields = {
@@ -74,7 +73,7 @@ export async function claimRanges(
   const locks = createLocks();
   const conflictOf = async (cidr: string): Promise<string | undefined> => {
     if (isLoopbackRange(cidr)) return (await locks.take(cidr)) ? undefined : "is in another running cluster's /16";
-    const route = routes.find((one) => overlap(cidr, one));
+    const route = routes.find((one) => cidrsOverlap(cidr, one));
     return route && `overlaps this machine's route to ${route}`;
   };
   const chosen: Partial<Record<RangeName, string>> = { ...configured };
@@ -87,7 +86,7 @@ export async function claimRanges(
     // A range that moves must not displace one that could stay.
     const candidates = [kept[name] ?? [], spare.filter((cidr) => !Object.values(kept).includes(cidr))]
       .flat()
-      .filter((cidr) => !Object.values(chosen).some((other) => overlap(cidr, other)));
+      .filter((cidr) => !Object.values(chosen).some((other) => cidrsOverlap(cidr, other)));
     const [first = usual[name], ...others] = fixed === undefined ? candidates : [fixed];
     const conflict = await conflictOf(first);
     if (conflict === undefined) return first;
@@ -128,7 +127,7 @@ function keepRanges(ranges: Partial<Ranges>, state: StateDirectory): void {
 /** A range of nodes that hides no network of this machine, if there is one. */
 export async function freeNodeRange(): Promise<string> {
   const routes = await routedNetworks();
-  return sandboxCandidates('nodes').find((cidr) => !routes.some((route) => overlap(cidr, route))) ?? usual.nodes;
+  return sandboxCandidates('nodes').find((cidr) => !routes.some((route) => cidrsOverlap(cidr, route))) ?? usual.nodes;
 }
 
 function keptRanges({ name }: ClusterConfig, state: StateDirectory): Partial<Ranges> {

@@ -1,8 +1,8 @@
 /** Rules for a config beyond the shape of its fields. */
 import { ipv4Text, parseIpv4Range } from '@flotilla/base';
 import type { Path, Report } from '@flotilla/base/schema';
+import { cidrsOverlap } from '@flotilla/cluster';
 import { type ClusterConfig, monitoredComponents, portUses } from './cluster-config.ts';
-import { overlap } from '../../../cluster/src/ip-routes.ts';
 import { isLoopbackRange } from './ranges.ts';
 
 export function validateConfig(config: ClusterConfig, report: Report): void {
@@ -64,7 +64,7 @@ function checkNetwork(config: ClusterConfig, report: Report): void {
   rangeFields.forEach((field, i) => {
     const cidr = network[field];
     if (!cidr) return;
-    const rival = rangeFields.slice(0, i).find((other) => overlap(cidr, network[other] ?? ''));
+    const rival = rangeFields.slice(0, i).find((other) => cidrsOverlap(cidr, network[other] ?? ''));
     const problem = rangeProblem(cidr, field, config) ?? (rival && `overlaps ${rival} ${network[rival]}`);
     if (problem !== undefined) report(['network', field], problem);
   });
@@ -80,7 +80,7 @@ function rangeProblem(
   if (!range || range.prefixLength < 8) return `"${cidr}" is not an address range`;
   if (range.address !== range.first)
     return `begins inside the range: write ${ipv4Text(range.first)}/${range.prefixLength}`;
-  const reserved = reservedRanges.find((one) => overlap(cidr, one));
+  const reserved = reservedRanges.find((one) => cidrsOverlap(cidr, one));
   if (reserved !== undefined) return `must leave out ${reserved}, which is reserved`;
   const isLoopback = isLoopbackRange(cidr);
   if (field === 'loadBalancerRange' && !isLoopback)

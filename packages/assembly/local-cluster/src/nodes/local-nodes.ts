@@ -2,19 +2,26 @@
 import { dirname } from 'node:path';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import { getDotPath, safeParse } from 'valibot';
+import { checkDocument } from '@flotilla/base/schema';
+import {
+  type CommandContext,
+  type PodWait,
+  type RunningCluster,
+  type RunningProcess,
+  type StateDirectory,
+  openPodShutdown,
+  processIdentity,
+  readRunning,
+  stateDirectoryAt,
+  waitUntil,
+} from '@flotilla/cluster';
+import { findNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
 import { type ClusterConfig, type NodeConfig, nodeSchema } from '../config/cluster-config.ts';
 import { type NodeChanges, nodeChangesSignal, readNodeChanges, writeNodeChanges } from '../config/node-changes.ts';
 import { nextName, withNodes } from '../config/resize.ts';
-import { type PodWait, openPodShutdown } from '../../../cluster/src/node-lifecycle/pod-shutdown.ts';
-import { processIdentity } from '../../../cluster/src/state/process-identity.ts';
 import { whileLocked } from '../state/records.ts';
-import { type RunningCluster, type RunningProcess, readRunning } from '../../../cluster/src/state/running-file.ts';
-import { type StateDirectory, stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
-import { type MachineContext, waitUntil } from '../../../machines/src/context.ts';
-import { findNode, whyNotReady } from '../../../cluster/src/node-lifecycle/drain.ts';
 
-export interface LocalNodeContext extends Pick<MachineContext, 'clock' | 'signal'> {
+export interface LocalNodeContext extends Pick<CommandContext, 'clock' | 'signal'> {
   readonly api: ApiClient;
   readonly running: RunningCluster;
 }
@@ -110,9 +117,9 @@ function configOf({ cluster, config }: RunningCluster): ClusterConfig {
 }
 
 function parseNode(node: NewNode): NodeConfig {
-  const result = safeParse(nodeSchema, node);
-  if (result.success) return result.output;
-  throw invalid(result.issues.map((issue) => `${getDotPath(issue)} ${issue.message}`).join('\n'));
+  const { value, problems } = checkDocument(nodeSchema, node);
+  if (problems.length === 0) return value;
+  throw invalid(problems.map(({ path, message }) => `${path.join('.')} ${message}`).join('\n'));
 }
 
 function requireNode(running: RunningCluster, name: string): void {

@@ -5,26 +5,31 @@
  */
 import { ipAddressIn, ipv4Text, parseIpv4Range } from '@flotilla/base';
 import {
+  type ApiServerSpec,
   type ClusterSpec,
-  type GatewayRole,
   type Machine,
   type NetworkSpec,
   type RuntimeSpec,
+  type StateDirectory,
   loopback,
-} from '../../../cluster/src/spec.ts';
+  serviceOffsets,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
 import type { ClusterConfig } from '../config/cluster-config.ts';
 import { type NodeChanges, noNodeChanges } from '../config/node-changes.ts';
 import { type Ranges, plannedRanges } from '../config/ranges.ts';
+import { type LocalSpec, type LocalhostSpec, type SandboxSpec, gatewayApiPort } from '../spec.ts';
+import { kubeconfigNames } from '../state/context-name.ts';
 
 const ipv6Cidrs = { nodes: 'fd00:10:243::/64', pods: 'fd00:10:244::/56', services: 'fd00:10:96::/112' } as const;
 const ipv6PodCidr = (index: number): string => `${ipAddressIn(`fd00:10:244:${index.toString(16)}::/64`, 0)}/64`;
 
 /** Offsets in the nodes' network. The DNS servers follow the gateway. */
 const [gateway, firstDnsServer, host, firstNode] = [1, 2, 10, 11];
-/** Offsets in the Service range, as with kubeadm. */
-const [apiService, dnsService] = [1, 10];
 
-export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
+export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory' | 'firstName' | 'grpcEngine'> {
+  /** The context in the administrator's kubeconfig. Default: the cluster's name. */
+  readonly contextName?: string;
   readonly runtime: RuntimeSpec;
   /** Default: those of the config, and fixed ones for the rest. */
   readonly ranges?: Ranges;
@@ -39,69 +44,104 @@ export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
 }
 
 /** @param config with all ports set */
-export function localSpec(config: ClusterConfig, options: LocalSpecOptions): ClusterSpec {
+export function localSpec(config: ClusterConfig, options: LocalSpecOptions): LocalSpec {
+  const { stateDirectory, firstName, grpcEngine, contextName, runtime, firstPeerPorts } = options;
   const {
-    stateDirectory,
-    runtime,
     ranges = plannedRanges(config),
     nodeChanges = noNodeChanges,
     initialNodes = Infinity,
     simulatedNodes = 0,
   } = options;
   const { name, brain, nodes, images, electionTtlSeconds } = config;
-  const isSandbox = runtime.type === 'sandbox';
-  // Certificates cover both runtimes, because the next start may choose the other one.
-  const apiServices = [ranges.processServices, ranges.services].map((cidr) => addressAt(cidr, apiService));
   const { tls, heartbeatIntervalMs, electionTimeoutMs } = brain;
   const { keepPods, ...nodeTimings } = nodes;
+  const sandbox = runtime.type === 'sandbox' ? sandboxSpec(config, ranges) : undefined;
   return {
     name,
+    firstName,
     stateDirectory,
     machines: [
-      {
-        name: 'localhost',
-        address: loopback,
-        gateway: gatewayRole(config, ranges),
-        ...(simulatedNodes > 0 && { simulatedNodes }),
-      },
+      { name: 'localhost', address: loopback, isAdmin: true, simulatedNodes },
       ...servers(config),
-      ...workers(config, runtime, ranges).map((worker, i) => ({
+      ...workers(config, runtime, ranges).map((worker) => ({
         ...worker,
         absence: (['removed', 'stopped'] as const).find((how) => nodeChanges[how].includes(worker.name)),
-        isLate: i >= initialNodes,
       })),
     ],
-    store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs, firstPeerPorts: options.firstPeerPorts },
+    lateNodes: config.kubelets.slice(initialNodes).map((node) => node.name),
+    store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs, firstPeerPorts },
     authentication: 'certificates',
-    apiServer: {
-      certSans: [loopback, addressAt(ranges.nodes, gateway), ...apiServices],
-      flags: config.apiServerFlags,
-      ...(config.admissionConfig && { options: { 'admission-control-config-file': config.admissionConfig } }),
+    // Users copy the kubeconfig to places where nothing renews it. The API listens on loopback only.
+    adminKubeconfig: { isPermanent: true, names: contextName === undefined ? undefined : kubeconfigNames(contextName) },
+    apiServer: apiServerSpec(config, { ranges, sandbox, state: stateDirectoryAt(stateDirectory) }),
+    apiLoadBalancer: {
+      port: config.apiLoadBalancer.port,
+      nodeAddress: sandbox && `${sandbox.gateway.address}:${gatewayApiPort}`,
     },
-    schedulerConfig: config.schedulerConfig ?? undefined,
+    schedulerConfig: config.schedulerConfig,
     controllers: ['*'],
+    grpcEngine,
     runtime: { ...runtime, keepPods },
-    images: { fallback: images.fallback, registries: images.registries ?? undefined },
-    network: {
-      ...(isSandbox
-        ? sandboxNetwork(config, ranges)
-        : { serviceCidr: ranges.processServices, localPodCidrs: [ranges.processPods] }),
-      loadBalancerCidr: ranges.loadBalancers,
-    },
+    images: { fallback: images.fallback, registries: images.registries },
+    network: networkSpec(ranges, sandbox),
+    sandbox,
+    localhost: localhostSpec(config, ranges),
     metricsPorts: config.metricsPorts,
     timings: { ...nodeTimings, electionTtlSeconds },
     supervision: { processes: config.processes, restart: config.restart === 'always', logFiles: true },
   };
 }
 
-function gatewayRole(
-  { apiLoadBalancer, network: { ingressPorts, hostPorts } }: ClusterConfig,
-  ranges: Ranges,
-): GatewayRole {
+interface Layout {
+  readonly ranges: Ranges;
+  readonly sandbox: SandboxSpec | undefined;
+  readonly state: StateDirectory;
+}
+
+function apiServerSpec(
+  { apiServerFlags, admissionConfig }: ClusterConfig,
+  { ranges, sandbox, state }: Layout,
+): ApiServerSpec {
+  // Certificates cover both runtimes, because the next start may choose the other one.
+  const apiServices = [ranges.processServices, ranges.services].map((cidr) => addressAt(cidr, serviceOffsets.api));
+  return {
+    certSans: [loopback, addressAt(ranges.nodes, gateway), ...apiServices],
+    flags: apiServerFlags,
+    options: {
+      ...(sandbox && {
+        'egress-selector-config-file': state.egress,
+        'advertise-address': sandbox.gateway.address,
+        'advertise-port': gatewayApiPort,
+      }),
+      ...(admissionConfig && { 'admission-control-config-file': admissionConfig }),
+    },
+  };
+}
+
+function networkSpec(ranges: Ranges, sandbox: SandboxSpec | undefined): NetworkSpec {
+  const loadBalancerCidr = ranges.loadBalancers;
+  if (!sandbox) return { serviceCidr: ranges.processServices, workerPodCidrs: [ranges.processPods], loadBalancerCidr };
+  return {
+    serviceCidr: ranges.services,
+    ipv6ServiceCidr: sandbox.ipv6?.serviceCidr,
+    workerPodCidrs: [ranges.pods, ...(sandbox.ipv6 ? [ipv6Cidrs.pods] : [])],
+    loadBalancerCidr,
+  };
+}
+
+function sandboxSpec({ dns, dualStack }: ClusterConfig, ranges: Ranges): SandboxSpec {
+  const servers = Array.from({ length: dns }, (_, i) => addressAt(ranges.nodes, firstDnsServer + i));
+  return {
+    gateway: { address: addressAt(ranges.nodes, gateway), prefixLength: Number(ranges.nodes.split('/')[1]) },
+    ...(dualStack && { ipv6: { gateway: `${ipAddressIn(ipv6Cidrs.nodes, 1)}/64`, serviceCidr: ipv6Cidrs.services } }),
+    ...(dns > 0 && { dns: { address: addressAt(ranges.services, serviceOffsets.dns), servers } }),
+  };
+}
+
+function localhostSpec({ network: { ingressPorts, hostPorts } }: ClusterConfig, ranges: Ranges): LocalhostSpec {
   // No other running cluster has this number.
   const octet = Number(ranges.loadBalancers.split('.')[1]);
   return {
-    apiPort: apiLoadBalancer.port,
     ingressAddress: addressAt(ranges.loadBalancers, -2),
     ingressPorts: { http: ingressPorts.http ?? 18_000 + octet, https: ingressPorts.https ?? 19_000 + octet },
     hostAccess: { address: addressAt(ranges.nodes, host), ports: [...new Set(hostPorts)] },
@@ -136,17 +176,6 @@ function workers({ kubelets, dualStack }: ClusterConfig, runtime: RuntimeSpec, r
     };
     return { name, address: isSandbox ? sandboxAddress : loopback, worker };
   });
-}
-
-function sandboxNetwork({ dns, dualStack }: ClusterConfig, ranges: Ranges): NetworkSpec {
-  const servers = Array.from({ length: dns }, (_, i) => addressAt(ranges.nodes, firstDnsServer + i));
-  return {
-    serviceCidr: ranges.services,
-    localPodCidrs: [ranges.pods, ...(dualStack ? [ipv6Cidrs.pods] : [])],
-    gateway: { address: addressAt(ranges.nodes, gateway), prefixLength: Number(ranges.nodes.split('/')[1]) },
-    ...(dualStack && { ipv6: { gateway: `${ipAddressIn(ipv6Cidrs.nodes, 1)}/64`, serviceCidr: ipv6Cidrs.services } }),
-    ...(dns > 0 && { dns: { address: addressAt(ranges.services, dnsService), servers } }),
-  };
 }
 
 /** @param index counts from the end if it is negative */

@@ -1,126 +1,132 @@
-/** Plans the components of a local cluster's gateway: the cluster namespaces, DNS, and access from the user's machine. */
-import type { OptionsOf } from '../../../cluster/src/manager/component.ts';
-import type { CsrApproverOptions } from '../components/csr-approver.ts';
-import type { DefaultObjectsOptions } from '../components/default-objects.ts';
-import type {
-  ApiLoadBalancerOptions,
-  HostIngressOptions,
-  HostProxyOptions,
-} from '../components/host-access.ts';
-import type { ImageRegistryOptions } from '../components/image-registry.ts';
-import type { LateNetworksOptions, NamespacesOptions } from '../components/namespaces.ts';
-import type { NodeSettingsOptions } from '../components/node-settings.ts';
-import type { dns } from '../../../cluster/src/components/node/dns.ts';
-import type { Machine } from '../../../cluster/src/spec.ts';
+/** Plans the components of the user's own machine: the cluster namespaces, DNS, and the access to the cluster from outside. */
 import {
+  type Addition,
+  type ComposeOptions,
   type Identity,
+  type Machine,
   type PlanInput,
   type Planned,
+  type PlannedDnsOptions,
+  adminClient,
   apiClient,
   apiServersOf,
   finishesItsStart,
   kubeconfigOf,
+  loopback,
   monitoringOptions,
-} from '../../../cluster/src/plan/planning.ts';
+} from '@flotilla/cluster';
+import type { CsrApproverOptions } from '../components/csr-approver.ts';
+import type { DefaultObjectsOptions } from '../components/default-objects.ts';
+import type { ApiLoadBalancerOptions, HostIngressOptions, HostProxyOptions } from '../components/host-access.ts';
+import type { ImageRegistryOptions } from '../components/image-registry.ts';
+import type { LateNetworksOptions, NamespacesOptions } from '../components/namespaces.ts';
+import type { NodeSettingsOptions } from '../components/node-settings.ts';
+import type { LocalSpec } from '../spec.ts';
 
-/** Dependencies of a component that uses the administrator's client from its start. */
-const needsApi = { waitsFor: ['admin', 'apiserver', 'api-load-balancer'] };
+export type LocalInput = PlanInput<LocalSpec>;
 
-export function planNamespaces({ spec, machine }: PlanInput): readonly Planned<NamespacesOptions>[] {
-  const { gateway, serviceCidr, loadBalancerCidr, localPodCidrs: podCidrs = [], ipv6, dns } = spec.network;
-  if (!machine.gateway || !gateway || !spec.runtime) return [];
-  const nodes = spec.machines.filter(({ isLate }) => !isLate).flatMap(networkNode);
-  const network = { serviceRange: serviceCidr, nodes, ...(ipv6 && { ipv6 }), ...(dns && { dns }) };
-  const options = {
-    network,
-    podCidrs,
-    gateway,
-    hostAccess: machine.gateway.hostAccess,
-    loadBalancerCidr,
-    stateDirectory: spec.stateDirectory,
-    keepPods: spec.runtime.keepPods,
-  };
-  return [{ ...finishesItsStart, options }];
+/** Plans a component once for the whole cluster, on the user's machine. */
+function onLocalhost<Options>(plan: (input: LocalInput) => readonly Planned<Options>[]) {
+  return (input: LocalInput): readonly Planned<Options>[] => (input.machine.isAdmin ? plan(input) : []);
+}
+
+/** Like `onLocalhost`, for a component that uses the administrator's client. It is left out if it gets no options. */
+function withAdminClient<Options>(options: (input: LocalInput) => Options | undefined) {
+  return onLocalhost((input) => {
+    const given = options(input);
+    return given === undefined ? [] : [{ ...adminClient, options: given }];
+  });
 }
 
 function networkNode({ name, address, worker }: Machine): LateNetworksOptions['nodes'] {
   return worker?.podCidr ? [{ name, address, podCidr: worker.podCidr, ...(worker.ipv6 && { ipv6: worker.ipv6 }) }] : [];
 }
 
-export function planLateNetworks({ spec, machine }: PlanInput): readonly Planned<LateNetworksOptions>[] {
-  if (!machine.gateway || spec.runtime?.type !== 'sandbox') return [];
-  const nodes = spec.machines.filter(({ isLate }) => isLate).flatMap(networkNode);
-  return nodes.length === 0 ? [] : [{ ...finishesItsStart, waitsFor: ['namespaces'], options: { nodes } }];
-}
+export const planNamespaces = onLocalhost<NamespacesOptions>(({ spec }) => {
+  if (!spec.sandbox) return [];
+  const { gateway, ipv6, dns } = spec.sandbox;
+  const { serviceCidr, loadBalancerCidr, workerPodCidrs: podCidrs = [] } = spec.network;
+  const nodes = spec.machines.filter(({ name }) => !spec.lateNodes.includes(name)).flatMap(networkNode);
+  const options = {
+    network: { serviceRange: serviceCidr, nodes, ...(ipv6 && { ipv6 }), ...(dns && { dns }) },
+    podCidrs,
+    gateway,
+    hostAccess: spec.localhost.hostAccess,
+    loadBalancerCidr,
+    stateDirectory: spec.stateDirectory,
+    keepPods: spec.runtime.keepPods,
+  };
+  return [{ ...finishesItsStart, options }];
+});
 
-export function planNodeSettings({ spec, state, machine }: PlanInput): readonly Planned<NodeSettingsOptions>[] {
-  if (!machine.gateway) return [];
-  const nodes = spec.machines.flatMap(({ name, worker, absence }) => {
-    if (!worker) return [];
-    const podCidrs = [worker.podCidr, worker.ipv6?.podCidr].filter((cidr) => cidr !== undefined);
-    return { name, podCidrs, settings: absence === 'removed' ? undefined : worker.settings };
-  });
-  return [{ ...needsApi, options: { nodes, nodesDirectory: state.node('') } }];
-}
+export const planLateNetworks = onLocalhost<LateNetworksOptions>(({ spec }) => {
+  const nodes = spec.machines.filter(({ name }) => spec.lateNodes.includes(name)).flatMap(networkNode);
+  return spec.sandbox && nodes.length > 0
+    ? [{ ...finishesItsStart, waitsFor: ['namespaces'], options: { nodes } }]
+    : [];
+});
 
-export function planApiLoadBalancer({ spec, machine }: PlanInput): readonly Planned<ApiLoadBalancerOptions>[] {
-  if (!machine.gateway) return [];
-  const listen = { host: machine.address, port: machine.gateway.apiPort };
+export const planApiLoadBalancer = onLocalhost<ApiLoadBalancerOptions>(({ spec }) => {
+  const listen = { host: loopback, port: spec.apiLoadBalancer.port };
   return [{ waitsFor: ['namespaces'], options: { listen, apiServers: apiServersOf(spec).map(({ name }) => name) } }];
-}
+});
 
 export const dnsIdentity: Identity = { id: 'dns', user: 'system:kube-dns', onNode: true };
 
-export function planDns(input: PlanInput): readonly Planned<OptionsOf<typeof dns>>[] {
-  const { spec, state, machine, outputs } = input;
-  if (!machine.gateway || !spec.network.dns) return [];
-  return spec.network.dns.servers.map((address, i) => ({
+export const planDns = onLocalhost<PlannedDnsOptions>((input) =>
+  (input.spec.sandbox?.dns?.servers ?? []).map((address, i) => ({
     ...apiClient,
     name: `dns-${i + 1}`,
     options: {
       kubeconfig: kubeconfigOf(input, dnsIdentity),
       address,
-      'resolv-conf': state.resolver,
+      'resolv-conf': input.state.resolver,
       ...monitoringOptions(input, { name: `dns-${i + 1}`, address }),
     },
-    enter: outputs.namespaces?.enterGateway,
+    enter: input.outputs.namespaces?.enterGateway,
     serves: `${address}:53`,
-  }));
-}
+  })),
+);
 
-export function planDefaultObjects({ spec, machine }: PlanInput): readonly Planned<DefaultObjectsOptions>[] {
-  return machine.gateway ? [{ ...needsApi, options: { dns: spec.network.dns } }] : [];
-}
+export const planNodeSettings = withAdminClient<NodeSettingsOptions>(({ spec, state }) => {
+  const nodes = spec.machines.flatMap(({ name, worker, absence }) => {
+    if (!worker) return [];
+    const podCidrs = [worker.podCidr, worker.ipv6?.podCidr].filter((cidr) => cidr !== undefined);
+    return { name, podCidrs, settings: absence === 'removed' ? undefined : worker.settings };
+  });
+  return { nodes, nodesDirectory: state.node('') };
+});
 
-export function planImageRegistry({ machine, state }: PlanInput): readonly Planned<ImageRegistryOptions>[] {
-  return machine.gateway ? [{ ...needsApi, options: { portFile: state.registryPort } }] : [];
-}
-
-export function planStorageClass({ machine }: PlanInput): readonly Planned<object>[] {
-  return machine.gateway ? [{ ...needsApi, options: {} }] : [];
-}
-
-export function planCsrApprover({ spec, machine }: PlanInput): readonly Planned<CsrApproverOptions>[] {
-  const nodes = spec.machines.flatMap(({ name, address, worker }) =>
+export const planCsrApprover = withAdminClient<CsrApproverOptions>(({ spec }) => ({
+  nodes: spec.machines.flatMap(({ name, address, worker }) =>
     worker ? { name, addresses: worker.ipv6 ? [address, worker.ipv6.nodeAddress] : [address] } : [],
-  );
-  return machine.gateway ? [{ ...needsApi, options: { nodes } }] : [];
-}
+  ),
+}));
 
-export function planHostIngress({ machine }: PlanInput): readonly Planned<HostIngressOptions>[] {
-  if (!machine.gateway) return [];
-  const { ingressAddress: address, ingressPorts: localhostPorts } = machine.gateway;
-  return [{ ...needsApi, options: { address, localhostPorts } }];
-}
-
-export function planHostProxy({ spec, machine }: PlanInput): readonly Planned<HostProxyOptions>[] {
+export const planHostProxy = withAdminClient<HostProxyOptions>(({ spec }) => {
   const workers = spec.machines.flatMap(({ name, worker }) => (worker ? name : []));
-  if (!machine.gateway || workers.length === 0) return [];
   // With the process runtime the nodes' own proxies serve host ports.
-  return [{ ...needsApi, options: { nodes: spec.network.gateway ? workers : [] } }];
-}
+  return workers.length === 0 ? undefined : { nodes: spec.sandbox ? workers : [] };
+});
 
-/** Plans a component without options that is needed only if the nodes have a network of their own. */
-export function planForSandbox({ spec, machine }: PlanInput): readonly Planned<object>[] {
-  return machine.gateway && spec.runtime?.type === 'sandbox' ? [{ ...needsApi, options: {} }] : [];
+export const planHostIngress = withAdminClient<HostIngressOptions>(({ spec: { localhost } }) => ({
+  address: localhost.ingressAddress,
+  localhostPorts: localhost.ingressPorts,
+}));
+
+export const planDefaultObjects = withAdminClient<DefaultObjectsOptions>(({ spec }) => ({ dns: spec.sandbox?.dns }));
+
+export const planImageRegistry = withAdminClient<ImageRegistryOptions>(({ state }) => ({
+  portFile: state.registryPort,
+}));
+
+export const planStorageClass = withAdminClient<object>(() => ({}));
+
+/** The routes are needed only if the nodes have a network of their own. */
+export const planServiceRoutes = withAdminClient<object>(({ spec }) => spec.sandbox && {});
+
+/** The controller publishes ports on the user's machine. */
+export function extendCompose({ spec, outputs }: LocalInput): Addition<ComposeOptions> {
+  const hasNftables = outputs.namespaces?.hasNftables ?? false;
+  return { options: { host: { address: loopback, gateway: spec.sandbox?.gateway.address, hasNftables } } };
 }

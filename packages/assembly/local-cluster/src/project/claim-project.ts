@@ -1,17 +1,10 @@
 /** Connects a project to its record, and disconnects it when its last cluster is destroyed. */
 import { join } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
+import { makeDirectory, projectsDirectory } from '@flotilla/cluster';
+import { type Project, forgetEmptyProject, hasState, listProjects, recordProject } from '../state/project-records.ts';
 import { whileLocked } from '../state/records.ts';
-import { makeDirectory } from '../../../cluster/src/state/state-directory.ts';
 import { removePointer } from './pointer.ts';
-import {
-  type Project,
-  forgetEmptyProject,
-  hasState,
-  listProjects,
-  projectsDirectory,
-  recordProject,
-} from '../state/project-records.ts';
 
 /**
  * Records that a project is at `path`.

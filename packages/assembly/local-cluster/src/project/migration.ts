@@ -16,6 +16,14 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, renameSy
 import { basename, dirname, join } from 'node:path';
 import { OperatingError, codeOf, messageOf, syncDirectory } from '@flotilla/base';
 import {
+  type StateDirectory,
+  isCopy,
+  markAsOriginal,
+  projectMarker,
+  readRunning,
+  stateDirectory,
+} from '@flotilla/cluster';
+import {
   copyTree,
   digestTree,
   isBelow,
@@ -25,9 +33,6 @@ import {
   removeTree,
 } from '@flotilla/linux';
 import { hasKeptNamespaces } from '@flotilla/runtime';
-import { isCopy, markAsOriginal } from '../../../cluster/src/state/origin.ts';
-import { readRunning } from '../../../cluster/src/state/running-file.ts';
-import { type StateDirectory, projectMarker, stateDirectory } from '../../../cluster/src/state/state-directory.ts';
 import { type Project, entriesIn, migrationDirectory } from '../state/project-records.ts';
 
 export interface MigrationOptions {

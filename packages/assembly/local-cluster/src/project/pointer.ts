@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, codeOf, writeFileAtomically } from '@flotilla/base';
-import { projectMarker } from '../../../cluster/src/state/state-directory.ts';
+import { projectMarker } from '@flotilla/cluster';
 import { projectIdPattern } from '../state/project-records.ts';
 
 export type Pointer = { readonly type: 'missing' | 'damaged' } | { readonly type: 'valid'; readonly id: string };

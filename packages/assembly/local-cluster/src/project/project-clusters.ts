@@ -1,11 +1,11 @@
 /** Finds the clusters of a project. Nothing here changes a file. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { type StateDirectory, isLocalCluster, projectMarker, stateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import { type StateDirectory, isLocalCluster, projectMarker, stateDirectory } from '@flotilla/cluster';
+import { directoryFingerprint, entriesIn, hasState, listProjects } from '../state/project-records.ts';
 import { linkedClusters } from '../user/cluster-list.ts';
 import { type ProjectMatch, matchProject } from './match-project.ts';
 import { readPointer } from './pointer.ts';
-import { directoryFingerprint, entriesIn, hasState, listProjects } from '../state/project-records.ts';
 
 export interface ProjectClusters {
   readonly match: ProjectMatch;

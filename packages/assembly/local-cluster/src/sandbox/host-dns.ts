@@ -10,9 +10,9 @@ import {
   messageOf,
   parseResolverFile,
 } from '@flotilla/base';
+import { replaceFile } from '@flotilla/cluster';
 import { hostResolver, startDnsRelay } from '@flotilla/dns';
 import type { OwnedNamespaces } from '@flotilla/runtime';
-import { replaceFile } from '../../../cluster/src/state/state-directory.ts';
 
 const resolvConf = '/etc/resolv.conf';
 /** The file is polled: it is often a symlink, whose target is replaced. */

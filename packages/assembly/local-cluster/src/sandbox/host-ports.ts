@@ -1,9 +1,9 @@
 /** `host.flotilla.internal`: forwards the chosen TCP ports from the cluster namespaces to this machine's localhost. */
 import type { Socket } from 'node:net';
 import { type EndStep, type Logger, dialTcp, joinSockets, limitConnections, messageOf } from '@flotilla/base';
+import { loopback } from '@flotilla/cluster';
 import { type ListenAddress, defaultEgressLimits } from '@flotilla/network';
 import type { OwnedNamespaces } from '@flotilla/runtime';
-import { loopback } from '../../../cluster/src/spec.ts';
 
 export const hostName = 'host.flotilla.internal';
 

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
+import { type StateDirectory, projectMarker } from '@flotilla/cluster';
 import { pathInProject } from './project-records.ts';
-import { type StateDirectory, projectMarker } from '../../../cluster/src/state/state-directory.ts';
 
 /** `flotilla-shop-single-3fa9c1` for the cluster `single` of the project `~/shop`. Its state must exist. */
 export function contextNameOf(state: Pick<StateDirectory, 'root'>): string {

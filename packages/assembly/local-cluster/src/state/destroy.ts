@@ -1,9 +1,8 @@
 import { existsSync, realpathSync } from 'node:fs';
 import type { Clock } from '@flotilla/base';
+import { type StateDirectory, isCopy } from '@flotilla/cluster';
 import { removeMemoryDirectoriesBelow, removeTree, unmountBelow } from '@flotilla/linux';
 import { endKeptNamespaces } from '@flotilla/runtime';
-import { isCopy } from '../../../cluster/src/state/origin.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
 
 /** Ends the kept pods of a local cluster that is down, and removes its state, with the files of subordinate ids. */
 export async function destroyState(state: StateDirectory, clock: Clock): Promise<void> {

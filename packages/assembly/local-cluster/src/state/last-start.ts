@@ -1,23 +1,29 @@
 /** `up.json`: the flags of a local cluster's last successful start, which a plain `flotilla up` repeats. */
 import { basename, dirname, relative, resolve, sep } from 'node:path';
-import * as v from 'valibot';
-import { shippedConfig } from '../../../cluster/src/package-files.ts';
+import { anyNumber, anyText, openRecord, optional } from '@flotilla/base/schema';
+import { type StateDirectory, shippedConfig } from '@flotilla/cluster';
 import { pathInProject } from './project-records.ts';
 import { readRecord, writeRecord } from './records.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
-
-const schema = v.object({
-  /** Among the clusters of one directory, the last one started has the highest. A time would depend on the clock. */
-  sequence: v.number(),
-  config: v.string(),
-  registries: v.optional(v.string()),
-  manifests: v.optional(v.string()),
-  nodes: v.optional(v.number()),
-  members: v.optional(v.number()),
-});
 
 /** Its paths are absolute. */
-export type LastStart = Readonly<v.InferOutput<typeof schema>>;
+export interface LastStart {
+  /** Among the clusters of one directory, the last one started has the highest. A time would depend on the clock. */
+  readonly sequence: number;
+  readonly config: string;
+  readonly registries?: string | undefined;
+  readonly manifests?: string | undefined;
+  readonly nodes?: number | undefined;
+  readonly members?: number | undefined;
+}
+
+const schema = openRecord<LastStart>({
+  sequence: anyNumber,
+  config: anyText,
+  registries: optional(anyText, undefined),
+  manifests: optional(anyText, undefined),
+  nodes: optional(anyNumber, undefined),
+  members: optional(anyNumber, undefined),
+});
 
 export function readLastStart(state: StateDirectory): LastStart | undefined {
   const root = pathInProject(state) ?? state.root;

@@ -11,15 +11,17 @@
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { basename, dirname, isAbsolute, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { codeOf } from '@flotilla/base';
-import * as v from 'valibot';
+import { anyText, openRecord, optional } from '@flotilla/base/schema';
+import { type StateDirectory, makeDirectory, projectMarker, projectsDirectory } from '@flotilla/cluster';
 import { readRecord, writeRecord } from './records.ts';
-import { type StateDirectory, makeDirectory, projectMarker } from '../../../cluster/src/state/state-directory.ts';
 
 const recordName = 'project.json';
-const schema = v.object({ path: v.string(), fingerprint: v.optional(v.string()) });
+const schema = openRecord<Pick<Project, 'path' | 'fingerprint'>>({
+  path: anyText,
+  fingerprint: optional(anyText, undefined),
+});
 
 export const projectIdPattern = /^[0-9a-f]{16}$/;
 
@@ -32,24 +34,6 @@ export interface Project {
   /** The parent of its clusters' state directories. */
   readonly base: string;
 }
-
-export function stateHome(): string {
-  const given = process.env['XDG_STATE_HOME'] ?? '';
-  // The XDG specification says to ignore a relative path.
-  return join(isAbsolute(given) ? given : join(homeDirectory(), '.local/state'), 'flotilla');
-}
-
-function homeDirectory(): string {
-  try {
-    return homedir() || '/';
-  } catch (error) {
-    // There is neither $HOME nor an account, as under `docker run --user 1234`.
-    if (codeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
-    return '/';
-  }
-}
-
-export const projectsDirectory = (): string => join(stateHome(), 'projects');
 
 /** @throws OperatingError `STATE_BROKEN` */
 export function listProjects(): readonly Project[] {

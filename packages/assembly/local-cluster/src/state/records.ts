@@ -1,14 +1,19 @@
 /** The small JSON files in which a local cluster keeps what its user has asked for. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { OperatingError, codeOf, messageOf, sleep, systemClock } from '@flotilla/base';
-import { type GenericSchema, parse } from 'valibot';
-import { replaceFile } from '../../../cluster/src/state/state-directory.ts';
+import { type Schema, checkDocument, pathText } from '@flotilla/base/schema';
+import { replaceFile } from '@flotilla/cluster';
 
 /** Undefined if there is no such file. @throws OperatingError `STATE_BROKEN` */
-export function readRecord<T>(file: string, schema: GenericSchema<unknown, T>): T | undefined {
+export function readRecord<T>(file: string, schema: Schema<T>): T | undefined {
   if (!existsSync(file)) return undefined;
   try {
-    return parse(schema, JSON.parse(readFileSync(file, 'utf8')));
+    const {
+      value,
+      problems: [problem],
+    } = checkDocument(schema, JSON.parse(readFileSync(file, 'utf8')));
+    if (problem) throw new Error(`${pathText(problem.path) || 'its content'} ${problem.message}`);
+    return value;
   } catch (cause) {
     const text = `${file} is damaged (${messageOf(cause)}): repair or remove it`;
     throw new OperatingError('STATE_BROKEN', text, { cause });

@@ -1,9 +1,9 @@
 /** `members.json`: the members with which a local cluster's store was founded. */
 import { existsSync, readdirSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
-import { array, string } from 'valibot';
+import { anyList, anyText } from '@flotilla/base/schema';
+import type { StateDirectory } from '@flotilla/cluster';
 import { readRecord, writeRecord } from './records.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
 
 /**
  * Records the members at the first start, and rejects others later: new ones would found an empty store beside the old
@@ -15,7 +15,8 @@ export function pinMembers(state: StateDirectory, members: readonly { readonly n
   const withData = existsSync(state.brain(''))
     ? readdirSync(state.brain('')).filter((name) => !name.includes('.'))
     : [];
-  const founders = withData.length === 0 ? wanted : (readRecord(state.members, array(string())) ?? withData.toSorted());
+  const founders =
+    withData.length === 0 ? wanted : (readRecord(state.members, anyList(anyText)) ?? withData.toSorted());
   if (founders.join() !== wanted.join()) {
     const remedy = founders.length === wanted.length ? 'those `brain.members`' : `--members ${founders.length}`;
     throw new OperatingError(

@@ -2,10 +2,9 @@
 import { type ConfigMap, configMaps, leases, nodes } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import { type Clock, markHandled, messageOf, sleep } from '@flotilla/base';
-import type { AdminClients } from '../../../cluster/src/manager/component.ts';
+import { type AdminClients, type Assembly, notReady, startTimeoutMs } from '@flotilla/cluster';
+import { type ReadObjects, nodeView, observeCluster } from '@flotilla/cluster/observe';
 import type { ClusterConfig } from '../config/cluster-config.ts';
-import { type Assembly, notReady, startTimeoutMs } from '../../../cluster/src/assembly/assemble.ts';
-import { type ReadObjects, nodeView, observeCluster } from '../../../cluster/src/observe/cluster-view.ts';
 
 export interface ReadinessOptions {
   readonly assembly: Pick<Assembly, 'ready' | 'starting'>;

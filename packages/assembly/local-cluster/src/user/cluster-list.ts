@@ -2,9 +2,9 @@
 import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { codeOf } from '@flotilla/base';
-import { projectOfCluster, stateHome } from '../state/project-records.ts';
+import { type StateDirectory, stateDirectoryAt, stateHome } from '@flotilla/cluster';
 import { contextNameOf } from '../state/context-name.ts';
-import { type StateDirectory, stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
+import { projectOfCluster } from '../state/project-records.ts';
 
 const directory = (): string => join(stateHome(), 'clusters');
 const links = (): readonly string[] =>

@@ -5,10 +5,10 @@
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import { replaceFile } from '@flotilla/cluster';
 import { type Document, type YAMLMap, YAMLSeq, isMap, isSeq, parseDocument, visit } from 'yaml';
 import { kubeconfigNames } from '../state/context-name.ts';
 import { whileLocked } from '../state/records.ts';
-import { replaceFile } from '../../../cluster/src/state/state-directory.ts';
 
 const kinds = ['cluster', 'user', 'context'] as const;
 type EntryKind = (typeof kinds)[number];

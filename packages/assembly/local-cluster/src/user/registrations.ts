@@ -7,22 +7,22 @@ import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { endAll } from '@flotilla/base';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
-import * as v from 'valibot';
+import { anyText, dictionary, openRecord, optional } from '@flotilla/base/schema';
+import { type StateDirectory, certificateFiles } from '@flotilla/cluster';
 import type { Document } from 'yaml';
-import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
 import { contextNameOf, kubeconfigNames } from '../state/context-name.ts';
 import { readRecord, writeRecord } from '../state/records.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
 import { addToList, removeFromList } from './cluster-list.ts';
 import { editKubeconfig, findEntry, removeEntries, renameEntries, setEntry } from './kubeconfig-file.ts';
 import { type ServiceSpec, type UserService, installedFor, userService } from './user-service.ts';
 
-const schema = v.object({
+interface Registrations {
   /** Path of a kubeconfig → the name of the context in it. */
-  kubeconfigs: v.record(v.string(), v.string()),
-  service: v.optional(v.string()),
-});
-type Registrations = v.InferOutput<typeof schema>;
+  readonly kubeconfigs: Readonly<Record<string, string>>;
+  readonly service?: string | undefined;
+}
+
+const schema = openRecord<Registrations>({ kubeconfigs: dictionary(anyText), service: optional(anyText, undefined) });
 
 const read = (state: StateDirectory): Registrations => readRecord(state.registrations, schema) ?? { kubeconfigs: {} };
 

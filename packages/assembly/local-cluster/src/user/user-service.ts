@@ -4,8 +4,8 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { OperatingError, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
+import { type StateDirectory, replaceFile } from '@flotilla/cluster';
 import { unitArgument, unitString } from '@flotilla/linux';
-import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
 
 export interface ServiceSpec {
   readonly state: StateDirectory;

@@ -3,11 +3,10 @@ import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { anyList, anyNumber, anyText, checkDocument, openRecord, optional } from '@flotilla/base/schema';
 import { snapshotStatus } from '@flotilla/brain';
-import * as v from 'valibot';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
-import { clusterKeyFiles, writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
+import { type ClusterSettings, type StateDirectory, clusterKeyFiles, writeKeyFile } from '@flotilla/cluster';
 import { type Archive, type Members, type Unpacking, readArchive } from './archive.ts';
 
 const format = 1;
@@ -17,17 +16,26 @@ export const snapshotName = 'snapshot.db';
 /** A restored cluster has a store of its own with a new CA, which refuses the servers from before. */
 const keyFiles = clusterKeyFiles.filter((name) => !/^(store|datastore)\b/.test(name));
 
-const manifestSchema = v.object({
-  takenAt: v.string(),
-  settings: v.object({ podCidr: v.string(), serviceCidr: v.string() }),
-  tlsSans: v.pipe(v.array(v.string()), v.readonly()),
+export interface BackupManifest {
+  readonly takenAt: string;
+  readonly settings: ClusterSettings;
+  readonly tlsSans: readonly string[];
   /** Present if the snapshot was copied from an existing etcd, whose revisions it does not keep. */
-  datastoreRevision: v.optional(v.number()),
+  readonly datastoreRevision?: number | undefined;
   /** Present in a backup in a restic repository. */
-  schedule: v.optional(v.object({ interval: v.string(), keep: v.number() })),
-});
+  readonly schedule?: { readonly interval: string; readonly keep: number } | undefined;
+}
 
-export type BackupManifest = v.InferOutput<typeof manifestSchema>;
+const manifestSchema = openRecord<BackupManifest>({
+  takenAt: anyText,
+  settings: openRecord<ClusterSettings>({ podCidr: anyText, serviceCidr: anyText }),
+  tlsSans: anyList(anyText),
+  datastoreRevision: optional(anyNumber, undefined),
+  schedule: optional(
+    openRecord<NonNullable<BackupManifest['schedule']>>({ interval: anyText, keep: anyNumber }),
+    undefined,
+  ),
+});
 
 /** A backup that has been decrypted and verified. */
 export interface OpenedBackup extends BackupManifest {
@@ -65,18 +73,29 @@ export async function openBackup(source: BackupSource, directory: string): Promi
   const missing = [manifestName, snapshotName, 'pki/ca.key'].find((name) => !existsSync(join(directory, name)));
   if (missing !== undefined)
     throw new OperatingError('BACKUP_DAMAGED', `${title} is not a backup of Flotilla: it has no ${missing}`);
-  const text = readFileSync(join(directory, manifestName), 'utf8');
-  const json = v.pipe(v.string(), v.parseJson());
-  if (v.safeParse(v.pipe(json, v.object({ format: v.pipe(v.number(), v.gtValue(format)) })), text).success) {
+  const manifest = parseManifest(readFileSync(join(directory, manifestName), 'utf8'), title);
+  const { revision } = await snapshotStatus(join(directory, snapshotName));
+  return { ...manifest, id, directory, revision };
+}
+
+/** @param title names the backup in messages. @throws OperatingError `BACKUP_DAMAGED`, `BACKUP_TOO_NEW` */
+export function parseManifest(text: string, title: string): BackupManifest {
+  const invalid = `${title} has an invalid ${manifestName}`;
+  let content: unknown;
+  try {
+    content = JSON.parse(text);
+  } catch (cause) {
+    throw new OperatingError('BACKUP_DAMAGED', invalid, { cause });
+  }
+  if (isRecord(content) && typeof content['format'] === 'number' && content['format'] > format) {
     throw new OperatingError(
       'BACKUP_TOO_NEW',
       `${title} was written by a newer Flotilla: restore it with that version`,
     );
   }
-  const manifest = v.safeParse(v.pipe(json, manifestSchema), text);
-  if (!manifest.success) throw new OperatingError('BACKUP_DAMAGED', `${title} has an invalid ${manifestName}`);
-  const { revision } = await snapshotStatus(join(directory, snapshotName));
-  return { ...manifest.output, id, directory, revision };
+  const { value, problems } = checkDocument(manifestSchema, content);
+  if (problems.length > 0) throw new OperatingError('BACKUP_DAMAGED', invalid);
+  return value;
 }
 
 export async function installKeys({ directory }: OpenedBackup, state: StateDirectory): Promise<void> {

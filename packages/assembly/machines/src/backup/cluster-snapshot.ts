@@ -2,10 +2,9 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { assert } from '@flotilla/base';
+import { type StateDirectory, readMachineRecord } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import { removeTree } from '@flotilla/linux';
-import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
 import type { Members } from './archive.ts';
 import { type BackupManifest, gatherMembers, snapshotName } from './backup-file.ts';
 import { snapshotOfDatastore } from './new-store.ts';

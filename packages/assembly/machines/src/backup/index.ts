@@ -1,4 +1,4 @@
-/** `@flotilla/cluster/backups`: restic repositories and the decisions about backups. None of it needs a cluster. */
+/** `@flotilla/machines/backups`: restic repositories and the decisions about backups. None of it needs a cluster. */
 export {
   type RepositoryAccess,
   type RepositoryFlags,

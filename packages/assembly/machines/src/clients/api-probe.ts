@@ -2,10 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { Agent, get } from 'node:https';
 import { TLSSocket } from 'node:tls';
+import { type StateDirectory, apiServerName, certificateFiles, splitHostPort } from '@flotilla/cluster';
 import { generationIn, newestGeneration, rememberGeneration } from '../trust/generation.ts';
-import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
-import { splitHostPort } from '../../../cluster/src/state/api-servers.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
 
 /** Servers are `host:port`. */
 export interface ApiProbe {
@@ -17,9 +15,6 @@ export interface ApiProbe {
   firstReady(servers: readonly string[]): Promise<string | undefined>;
   close(): void;
 }
-
-/** A name that every API server's certificate has, whatever its address. */
-export const apiServerName = 'kubernetes.default.svc';
 
 export function openApiProbe(state: StateDirectory, timeoutMs: number): ApiProbe {
   const ca = readFileSync(certificateFiles(state.pki, 'ca').certificate);

@@ -1,19 +1,24 @@
-/** The clients of a command on a host. They go directly to a server, because the machine's own processes may not run. */
+/** The clients of a command on a machine. They go directly to a server, because the machine's own processes may not run. */
 import { readFileSync } from 'node:fs';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
 import { OperatingError, endAll, sleep } from '@flotilla/base';
-import { openStoreClient } from '../../../cluster/src/components/admin.ts';
-import type { AdminClients } from '../../../cluster/src/manager/component.ts';
-import { apiServerName, openApiProbe } from './api-probe.ts';
-import type { StoreAdmin } from '../membership/members.ts';
-import { adminCredential, nodeCertificateFile } from '../components/node-credential.ts';
-import { machinePorts } from '../spec.ts';
-import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
-import { readApiServers, splitHostPort } from '../../../cluster/src/state/api-servers.ts';
-import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import {
+  type AdminClients,
+  type MachineRecord,
+  type StateDirectory,
+  adminCredential,
+  apiServerName,
+  certificateFiles,
+  nodeCertificateFile,
+  readApiServers,
+  splitHostPort,
+} from '@flotilla/cluster';
+import { openStoreClient } from '@flotilla/cluster/observe';
 import type { MachineContext } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
+import type { StoreAdmin } from '../membership/members.ts';
+import { machinePorts } from '../spec.ts';
+import { openApiProbe } from './api-probe.ts';
 
 export interface ClusterClients {
   /** With the administrator's credential on a server, and the node's on a worker. */

@@ -3,12 +3,10 @@
  * picks one of them. Without a schedule it only holds one watch on the store, and loads nothing else.
  */
 import { createTaskGroup, messageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { type Component, provided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import { type BackupRecords, allRecords, readRecords } from '../backup/schedule/records.ts';
 import { msUntilDue, needsCleanup } from '../backup/schedule/timing.ts';
-import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
-import { type Component, provided } from '../../../cluster/src/manager/component.ts';
 
 export interface BackupScheduleOptions {
   readonly nodeName: string;

@@ -1,15 +1,7 @@
-/** The objects through which pods and clients find the data plane of hosts. DNS servers and ingress controllers are not pods. */
-import {
-  type Node,
-  endpointSlices,
-  ingressClasses,
-  internalAddressOf,
-  roleBindings,
-  roles,
-  services,
-} from '@flotilla/api';
-import { controllerName } from '@flotilla/ingress';
-import { type WantedObject, grant, user } from '../trust/objects.ts';
+/** The objects through which pods and clients find the data plane of machines. DNS servers and ingress controllers are not pods. */
+import { type Node, endpointSlices, internalAddressOf, roleBindings, roles, services } from '@flotilla/api';
+import { defaultIngressClass } from '@flotilla/cluster/ingress-class';
+import { type WantedObject, grant, userSubject } from '@flotilla/cluster/objects';
 import { dataPlanePorts, ingressService, ingressUser } from '../requirements.ts';
 
 interface Port {
@@ -19,21 +11,12 @@ interface Port {
   readonly targetPort: number;
 }
 
-export const defaultIngressClass: WantedObject = {
-  type: ingressClasses,
-  object: {
-    metadata: { name: 'flotilla', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
-    spec: { controller: controllerName },
-  },
-  isEditable: true,
-};
-
-/** The controller records in ConfigMaps of this namespace which namespace used a host first. */
+/** The controller records in ConfigMaps of this namespace which namespace used a machine first. */
 const ingressRole = { namespace: 'kube-system', name: ingressUser };
 
 export const ingressObjects: readonly WantedObject[] = [
   defaultIngressClass,
-  ...grant(ingressUser, user(ingressUser), [
+  ...grant(ingressUser, userSubject(ingressUser), [
     { verbs: ['list', 'watch'], apiGroups: [''], resources: ['namespaces', 'nodes', 'pods', 'secrets', 'services'] },
     { verbs: ['list', 'watch'], apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'] },
     {
@@ -56,7 +39,7 @@ export const ingressObjects: readonly WantedObject[] = [
     object: {
       metadata: ingressRole,
       roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: ingressRole.name },
-      subjects: [user(ingressUser)],
+      subjects: [userSubject(ingressUser)],
     },
   },
 ];

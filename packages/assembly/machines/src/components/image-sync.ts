@@ -8,9 +8,9 @@ import { existsSync } from 'node:fs';
 import { type ConfigMap, configMaps } from '@flotilla/api';
 import { createInformer, revisionOf } from '@flotilla/api-client';
 import { type Clock, createBackoff, createTaskGroup, messageOf, sleep, systemRandomness } from '@flotilla/base';
+import { type Component, adminApi } from '@flotilla/cluster';
+import { type ImageServerFiles, readImageServers } from '@flotilla/cluster/image-servers';
 import { type SharedImage, parseSharedImages, sharedImagesMap, storedImageName } from '@flotilla/oci/shared-images';
-import { type Component, adminApi } from '../../../cluster/src/manager/component.ts';
-import { type ImageServerFiles, readImageServers } from '../../../cluster/src/components/node/image-servers.ts';
 
 export interface ImageSyncOptions extends ImageServerFiles {
   /** The image store that this server's API server serves. */

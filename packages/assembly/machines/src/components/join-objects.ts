@@ -4,11 +4,11 @@ import { readFile } from 'node:fs/promises';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { type Component, adminApi } from '@flotilla/cluster';
+import { ensure } from '@flotilla/cluster/objects';
 import { clusterInfo, readClusterInfo } from '../trust/cluster-info.ts';
 import { type JoinSettings, joinObjects as wantedObjects } from '../trust/objects.ts';
 import { apiServers } from '../trust/tokens.ts';
-import { type Component, adminApi } from '../../../cluster/src/manager/component.ts';
-import { ensure } from '../../../cluster/src/objects/ensure-object.ts';
 
 export interface JoinObjectsOptions extends JoinSettings {
   /** `host:port` of this machine's API server. */

@@ -1,14 +1,11 @@
 /**
- * The API load balancer on a host's loopback. It stays with one API server, on a server its own, and probes each one
+ * The API load balancer on a machine's loopback. It stays with one API server, on a server its own, and probes each one
  * that it uses. When a probe fails and another server is ready, it ends the connections to the first: a machine that
  * lost power sends no reset, and the clients' watches would hang for minutes.
  */
 import { type Logger, createTaskGroup, endAll, sleep, systemRandomness, untilSharedMoment } from '@flotilla/base';
+import { type Component, loopback, readApiServers, splitHostPort, stateDirectoryAt } from '@flotilla/cluster';
 import { type Forwarder, startForwarder } from '@flotilla/network';
-import { loopback } from '../../../cluster/src/spec.ts';
-import { readApiServers, splitHostPort } from '../../../cluster/src/state/api-servers.ts';
-import { stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
-import type { Component } from '../../../cluster/src/manager/component.ts';
 import { type ApiProbe, openApiProbe } from '../clients/api-probe.ts';
 
 export interface LoopbackBalancerOptions {

@@ -1,8 +1,9 @@
 /**
- * Looks after a host's own member: tells the store its peer URL when the address has changed, and gets it promoted when
+ * Looks after a machine's own member: tells the store its peer URL when the address has changed, and gets it promoted when
  * there are enough learners. It ends once the member is a voter at the right URL, so it costs a voter nothing.
  */
 import { createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { type Component, type StoreTlsFiles, provided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import {
   type OwnMember,
   type StoreAdmin,
@@ -11,10 +12,6 @@ import {
   markCandidate,
   promoteLearners,
 } from '../membership/members.ts';
-import type { StoreTlsFiles } from '../../../cluster/src/spec.ts';
-import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
-import { type Component, provided } from '../../../cluster/src/manager/component.ts';
 
 export interface MemberUpkeepOptions extends OwnMember {
   readonly stateDirectory: string;

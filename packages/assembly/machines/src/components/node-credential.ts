@@ -1,14 +1,20 @@
 /** Provides the node's kubeconfig, which all components of the agent share. A server gets its node's certificate itself. */
-import { X509Certificate } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
 import { sleep } from '@flotilla/base';
 import { kubeconfigOf } from '@flotilla/base/kubeconfig';
-import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
-import { type StateDirectory, replaceFile, stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
+import {
+  type Component,
+  adminCredential,
+  apiServerName,
+  certificateFiles,
+  isCertificateValid,
+  nodeCertificateFile,
+  replaceFile,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
+import { openApiProbe } from '../clients/api-probe.ts';
 import { enrollNode } from '../trust/enrollment.ts';
-import type { Component } from '../../../cluster/src/manager/component.ts';
-import { apiServerName, openApiProbe } from '../clients/api-probe.ts';
 
 export interface NodeCredentialOptions {
   readonly nodeName: string;
@@ -28,7 +34,7 @@ export const nodeCredential: Component<NodeCredentialOptions> = {
     const authorityFile = certificateFiles(state.pki, 'ca').certificate;
     const authority = readFileSync(authorityFile, 'utf8');
     const file = nodeCertificateFile(state, nodeName);
-    if (own !== undefined && !isValid(file, clock.wallMs())) {
+    if (own !== undefined && !isCertificateValid(file, clock.wallMs())) {
       const probe = openApiProbe(state, 5_000);
       while (!(await probe.isReady(own))) await sleep(clock, probeMs);
       probe.close();
@@ -56,20 +62,3 @@ export const nodeCredential: Component<NodeCredentialOptions> = {
     return {};
   },
 };
-
-function isValid(file: string, nowMs: number): boolean {
-  if (!existsSync(file)) return false;
-  const { validFrom, validTo } = new X509Certificate(readFileSync(file));
-  return Date.parse(validFrom) <= nowMs && nowMs < Date.parse(validTo);
-}
-
-/** It has the key too. */
-export function nodeCertificateFile(state: StateDirectory, nodeName: string): string {
-  return `${state.node(nodeName)}/pki/kubelet-client-current.pem`;
-}
-
-/** The administrator's certificate and key on a server, as PEM. */
-export function adminCredential({ pki }: StateDirectory): { readonly cert: string; readonly key: string } {
-  const { certificate, key } = certificateFiles(pki, 'admin');
-  return { cert: readFileSync(certificate, 'utf8'), key: readFileSync(key, 'utf8') };
-}

@@ -1,4 +1,4 @@
-/** Keeps the default StorageClass, the allow list for `externalIPs` and the objects of `node/objects.ts`. It runs on every server; all of them write the same. */
+/** Keeps the default StorageClass, the allow list for `externalIPs` and the objects of `data-plane-objects.ts`. It runs on every server; all of them write the same. */
 import {
   endpointSlices,
   ingressClasses,
@@ -10,14 +10,12 @@ import {
 } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, endAll } from '@flotilla/base';
+import { type Component, addonInformer, adminApi } from '@flotilla/cluster';
+import { defaultStorageClass, ensure } from '@flotilla/cluster/objects';
 import { ownIngresses } from '@flotilla/ingress';
 import { placeOnly } from '@flotilla/network';
-import { dnsObjects, ingressLoadBalancer, ingressObjects } from './data-plane-objects.ts';
 import { ingressService } from '../requirements.ts';
-import { addonInformer } from '../../../cluster/src/components/addon-watch.ts';
-import { type Component, adminApi } from '../../../cluster/src/manager/component.ts';
-import { ensure } from '../../../cluster/src/objects/ensure-object.ts';
-import { defaultStorageClass } from '../../../local-cluster/src/components/default-objects.ts';
+import { dnsObjects, ingressLoadBalancer, ingressObjects } from './data-plane-objects.ts';
 import { ensureExternalIpList } from './external-ip-list.ts';
 
 export interface NodeObjectsOptions {

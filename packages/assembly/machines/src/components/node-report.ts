@@ -1,12 +1,8 @@
-/** Notes on a host's Node when its first certificate expires, and when it took its last snapshot. */
-import { X509Certificate } from 'node:crypto';
-import { existsSync, readFileSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+/** Notes on a machine's Node when its first certificate expires, and when it took its last snapshot. */
 import { nodes } from '@flotilla/api';
+import { type Component, firstExpiryMs, stateDirectoryAt } from '@flotilla/cluster';
+import { startWithClient } from '@flotilla/cluster/api-client';
 import { listSnapshots } from '../backup/snapshot-files.ts';
-import { type StateDirectory, stateDirectoryAt } from '../../../cluster/src/state/state-directory.ts';
-import { startWithClient } from '../../../cluster/src/components/api-client.ts';
-import type { Component } from '../../../cluster/src/manager/component.ts';
 import { periodically } from './periodically.ts';
 import { nodeReport } from './reports.ts';
 
@@ -38,12 +34,3 @@ export const nodeReporter: Component<NodeReportOptions> = {
 };
 
 const timeOrNull = (ms: number | undefined): string | null => (ms === undefined ? null : new Date(ms).toISOString());
-
-function firstExpiryMs(state: StateDirectory, nodeName: string): number {
-  const files = [state.pki, state.storePki, join(state.node(nodeName), 'pki')].flatMap((directory) =>
-    (existsSync(directory) ? readdirSync(directory) : [])
-      .filter((name) => /(\.crt|-current\.pem)$/.test(name))
-      .map((name) => join(directory, name)),
-  );
-  return Math.min(...files.map((file) => Date.parse(new X509Certificate(readFileSync(file)).validTo)));
-}

@@ -9,12 +9,6 @@ export const nodeReport = {
   lastSnapshot: 'flotilla.dev/last-snapshot',
 } as const;
 
-/** Present while the kubelet or the proxy can't write or repair its part of the network. Their values say why. */
-export const networkReport = {
-  kubelet: 'flotilla.dev/pod-network-problem',
-  proxy: 'flotilla.dev/proxy-problem',
-} as const;
-
 export interface MemberReport {
   readonly name: string;
   readonly address: string;

@@ -1,10 +1,9 @@
-/** Follows the endpoints of the Service `default/kubernetes`, and keeps them on disk for the host's API load balancer. */
+/** Follows the endpoints of the Service `default/kubernetes`, and keeps them on disk for the machine's API load balancer. */
 import { endpointSlices } from '@flotilla/api';
 import { createInformer } from '@flotilla/api-client';
 import { createTaskGroup, messageOf } from '@flotilla/base';
-import { rememberApiServers } from '../../../cluster/src/state/api-servers.ts';
-import { startWithClient } from '../../../cluster/src/components/api-client.ts';
-import type { Component } from '../../../cluster/src/manager/component.ts';
+import { type Component, rememberApiServers } from '@flotilla/cluster';
+import { startWithClient } from '@flotilla/cluster/api-client';
 
 export interface ServerListOptions {
   readonly kubeconfig: string;

@@ -1,8 +1,8 @@
 /** Takes a server's scheduled snapshots, and removes the old ones. Without a quorum it does neither. */
 import { rmSync } from 'node:fs';
+import { type Component, provided } from '@flotilla/cluster';
 import { listSnapshots, snapshotFile } from '../backup/snapshot-files.ts';
 import { planSnapshots, readSchedule, saveSnapshot } from '../backup/snapshots.ts';
-import { type Component, provided } from '../../../cluster/src/manager/component.ts';
 import { periodically } from './periodically.ts';
 
 export interface SnapshotScheduleOptions {

@@ -1,10 +1,9 @@
 /** Publishes the state of the store's members. Only the server whose member leads does so. */
+import { type Component, type StoreTlsFiles, provided } from '@flotilla/cluster';
 import type { Member, MemberStatus } from '@flotilla/etcd-client';
-import type { StoreTlsFiles } from '../../../cluster/src/spec.ts';
-import { publish } from '../trust/status-report.ts';
-import { type Component, provided } from '../../../cluster/src/manager/component.ts';
 import { type MemberStatuses, openMemberStatuses } from '../membership/member-statuses.ts';
 import type { StoreAdmin } from '../membership/members.ts';
+import { publish } from '../trust/objects.ts';
 import { periodically } from './periodically.ts';
 import type { MemberReport } from './reports.ts';
 

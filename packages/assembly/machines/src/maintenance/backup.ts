@@ -2,20 +2,19 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, assert, messageOf } from '@flotilla/base';
+import type { MachineRecord, StateDirectory } from '@flotilla/cluster';
+import { openStoreClient } from '@flotilla/cluster/observe';
 import { type Archive, writeArchive } from '../backup/archive.ts';
 import { type ServerStore, snapshotCluster, withScratch } from '../backup/cluster-snapshot.ts';
 import { runManualBackup } from '../backup/run/run.ts';
 import { type BackupSession, withApiClient } from '../backup/run/session.ts';
 import { snapshotFile } from '../backup/snapshot-files.ts';
 import { saveSnapshot } from '../backup/snapshots.ts';
-import { openStoreClient } from '../../../cluster/src/components/admin.ts';
-import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
-import { publish } from '../trust/status-report.ts';
 import { openStore, withClients } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { privilegeProblems, refuse } from '../set-up/preflight.ts';
+import { publish } from '../trust/objects.ts';
 
 /** @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER`, `PREFLIGHT_FAILED` */
 function requireServer(state: StateDirectory): MachineRecord {

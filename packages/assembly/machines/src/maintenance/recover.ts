@@ -6,18 +6,18 @@ import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError, codeOf, messageOf, syncDirectory } from '@flotilla/base';
 import { snapshotStatus } from '@flotilla/brain';
+import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
-import { beginGeneration, ownGeneration } from '../trust/generation.ts';
 import { createStore, snapshotOfStopped } from '../backup/new-store.ts';
 import { snapshotFile } from '../backup/snapshot-files.ts';
-import { type MachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { requireMember } from './backup.ts';
 import { findServer } from '../clients/clients.ts';
 import type { MachineContext } from '../context.ts';
-import { ownMember, resumedCluster } from '../supervisor/read-spec.ts';
 import { refuse } from '../set-up/preflight.ts';
+import { ownMember, resumedCluster } from '../supervisor/read-spec.ts';
 import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
 import { type MachineService, stopMachine } from '../supervisor/service.ts';
+import { beginGeneration, ownGeneration } from '../trust/generation.ts';
+import { requireMember } from './backup.ts';
 
 export interface RecoverRequest {
   /** A snapshot file to go back to. Default: this server's data. */

@@ -1,4 +1,5 @@
 /** `flotilla volume restore`. */
+import { type ClaimName, type Replacement, replaceClaim } from '@flotilla/cluster/volumes';
 import { type Backup, describeSubject, filterByCluster } from '../backup/repository/catalog.ts';
 import { chooseClaimBackup, describeBackup } from '../backup/repository/choice.ts';
 import { readBackup, readCatalog } from '../backup/repository/repository.ts';
@@ -6,10 +7,8 @@ import { type Restic, withRestic } from '../backup/repository/restic.ts';
 import { readClusterId } from '../backup/run/run.ts';
 import { type BackupSession, requireSettings } from '../backup/run/session.ts';
 import { readRecords } from '../backup/schedule/records.ts';
-import type { ClaimName } from '../../../cluster/src/volumes/context.ts';
-import { type Replacement, replaceClaim } from '../../../cluster/src/volumes/replace-claim.ts';
-import { withSession } from './backup.ts';
 import type { MachineContext } from '../context.ts';
+import { withSession } from './backup.ts';
 
 export interface ClaimRestore extends ClaimName {
   /** The start of a backup's ID. Default: the newest backup of a claim of this name. */

@@ -1,6 +1,6 @@
 /** `restore.json`: exists from a restore out of a repository until it has finished and the old machines are declared off. */
 import { existsSync, readFileSync } from 'node:fs';
-import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
+import { type StateDirectory, replaceFile } from '@flotilla/cluster';
 
 export interface RestoreProgress {
   /** The UIDs of the Nodes in the backup, so that a machine that joins later is not taken for an old one. */

@@ -8,6 +8,9 @@
 import { rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
 import { messageOf } from '@flotilla/base';
+import { readMachineRecord, waitUntil } from '@flotilla/cluster';
+import { deletePodsOn, revokeNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
+import { type ClaimInfo, listClaims } from '@flotilla/cluster/volumes';
 import { unpackMembers } from '../backup/archive.ts';
 import { type OpenedBackup, openBackup } from '../backup/backup-file.ts';
 import { withScratch } from '../backup/cluster-snapshot.ts';
@@ -22,20 +25,14 @@ import { readClusterId } from '../backup/run/run.ts';
 import type { BackupSession } from '../backup/run/session.ts';
 import { readRecords, recordKeys } from '../backup/schedule/records.ts';
 import { defaultSchedule } from '../backup/schedule/timing.ts';
-import { deletePodsOn } from '../../../local-cluster/src/components/node-settings.ts';
-import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { readRestoreProgress, writeRestoreProgress } from './restore-progress.ts';
-import { revokeNode } from '../trust/enrollment.ts';
-import { type ClaimInfo, listClaims } from '../../../cluster/src/volumes/claim-list.ts';
-import { writeSettings } from './backup-schedule.ts';
-import { withSession } from './backup.ts';
 import { restoreScratch } from '../set-up/clean.ts';
-import { waitUntil } from '../context.ts';
-import { whyNotReady } from '../../../cluster/src/node-lifecycle/drain.ts';
 import { privilegeProblems, refuse } from '../set-up/preflight.ts';
 import type { MachineFlags } from '../set-up/request.ts';
-import { fillClaim } from './restore-claim.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from '../set-up/set-up.ts';
+import { writeSettings } from './backup-schedule.ts';
+import { withSession } from './backup.ts';
+import { fillClaim } from './restore-claim.ts';
+import { readRestoreProgress, writeRestoreProgress } from './restore-progress.ts';
 
 export interface RepositoryRestore extends MachineFlags {
   readonly access: RepositoryAccess;

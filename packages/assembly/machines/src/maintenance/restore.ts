@@ -1,16 +1,16 @@
 /** `flotilla restore`: an `init` whose cluster begins with the keys and the store of a backup. */
 import { messageOf } from '@flotilla/base';
+import { readMachineRecord, waitUntil } from '@flotilla/cluster';
+import { listClaims } from '@flotilla/cluster/volumes';
 import { type OpenedBackup, backupId, openBackupFile } from '../backup/backup-file.ts';
-import { listClaims } from '../../../cluster/src/volumes/claim-list.ts';
 import { withScratch } from '../backup/cluster-snapshot.ts';
-import { readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { pauseBackups } from './backup-schedule.ts';
-import { restoreScratch } from '../set-up/clean.ts';
 import { withClients } from '../clients/clients.ts';
-import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+import { type MachineContext, requireRecord } from '../context.ts';
+import { restoreScratch } from '../set-up/clean.ts';
 import { privilegeProblems, refuse } from '../set-up/preflight.ts';
 import type { MachineFlags } from '../set-up/request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from '../set-up/set-up.ts';
+import { pauseBackups } from './backup-schedule.ts';
 
 export interface RestoreRequest extends MachineFlags {
   readonly file: string;

@@ -2,6 +2,8 @@
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { codeOf, messageOf } from '@flotilla/base';
+import { waitUntil } from '@flotilla/cluster';
+import { readImageServers } from '@flotilla/cluster/image-servers';
 import {
   type ArchiveSource,
   type SharedImage,
@@ -11,10 +13,9 @@ import {
   sharedImageKey,
   sharedImagesMap,
 } from '@flotilla/oci';
-import { readImageServers } from '../../../cluster/src/components/node/image-servers.ts';
-import { apiServers } from '../trust/tokens.ts';
 import { withClients } from '../clients/clients.ts';
-import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+import { type MachineContext, requireRecord } from '../context.ts';
+import { apiServers } from '../trust/tokens.ts';
 
 function withApi<T>(context: MachineContext, use: (api: ApiClient) => Promise<T>): Promise<T> {
   return withClients(context, requireRecord(context.state), ({ api }) => use(api));

@@ -2,25 +2,24 @@
 import { type ElectionStatus, type Node, configMaps, electionProblem, findCondition, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { durationMs, messageOf, timeoutSignal } from '@flotilla/base';
-import { readElections } from '../../../cluster/src/observe/elections.ts';
-import { newestGeneration, ownGeneration } from '../trust/generation.ts';
+import { type AdminClients, type MachineRecord, type RunningProcess, readRunning } from '@flotilla/cluster';
+import { networkReport } from '@flotilla/cluster/network-report';
+import { whyNotReady } from '@flotilla/cluster/node-lifecycle';
+import { readElections } from '@flotilla/cluster/observe';
+import { volumeProblems } from '@flotilla/cluster/volume-problems';
 import { type BackupReport, backupProblems } from '../backup/schedule/timing.ts';
 import { readSchedule } from '../backup/snapshots.ts';
-import type { AdminClients } from '../../../cluster/src/manager/component.ts';
-import { type MemberReport, networkReport, nodeReport } from '../components/reports.ts';
-import { observeMembers } from '../components/store-report.ts';
-import { machinePorts } from '../spec.ts';
-import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { readRestoreProgress } from './restore-progress.ts';
-import { type RunningProcess, readRunning } from '../../../cluster/src/state/running-file.ts';
-import { statusReport } from '../trust/objects.ts';
-import { volumeProblems } from '../../../cluster/src/volumes/volume-problems.ts';
 import { openStore, withClients } from '../clients/clients.ts';
+import { type MemberReport, nodeReport } from '../components/reports.ts';
+import { observeMembers } from '../components/store-report.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
-import { whyNotReady } from '../../../cluster/src/node-lifecycle/drain.ts';
 import { serverLabel } from '../set-up/leave.ts';
 import { connectProblem } from '../set-up/preflight.ts';
+import { machinePorts } from '../spec.ts';
 import { processTitle } from '../supervisor/supervisor.ts';
+import { newestGeneration, ownGeneration } from '../trust/generation.ts';
+import { statusReport } from '../trust/objects.ts';
+import { readRestoreProgress } from './restore-progress.ts';
 
 export interface NodeStatus {
   readonly name: string;

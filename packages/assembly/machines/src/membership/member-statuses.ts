@@ -1,7 +1,7 @@
 /** Asks each member for its status at its own URL. A connection is kept for as long as its member is asked and answers. */
+import type { StoreTlsFiles } from '@flotilla/cluster';
+import { openStoreClient } from '@flotilla/cluster/observe';
 import type { EtcdClient, Member, MemberStatus } from '@flotilla/etcd-client';
-import type { StoreTlsFiles } from '../../../cluster/src/spec.ts';
-import { openStoreClient } from '../../../cluster/src/components/admin.ts';
 
 export interface MemberStatuses {
   /** One call at a time. Undefined for a member that does not answer. */

@@ -1,10 +1,10 @@
 /**
- * Changes the members of a store that runs on hosts. A server joins as a learner, and becomes a candidate for promotion
+ * Changes the members of a store that runs on machines. A server joins as a learner, and becomes a candidate for promotion
  * only when its join is complete: a join that fails never costs a quorum. One lock in the store serializes all changes.
  */
 import { type Clock, OperatingError, codeOf, sleep } from '@flotilla/base';
+import type { StoreTlsFiles } from '@flotilla/cluster';
 import { type EtcdClient, type Member, prefixRange } from '@flotilla/etcd-client';
-import type { StoreTlsFiles } from '../../../cluster/src/spec.ts';
 import { openMemberStatuses } from './member-statuses.ts';
 import { promotionsDue, removalProblem, votersOf } from './voters.ts';
 

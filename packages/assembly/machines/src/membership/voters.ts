@@ -1,4 +1,4 @@
-/** The rules by which the store's voters grow and shrink on hosts. Pure. */
+/** The rules by which the store's voters grow and shrink on machines. Pure. */
 import type { Member } from '@flotilla/etcd-client';
 
 /** An even number of voters tolerates no more failures than one voter less, and has one more machine that can fail. */

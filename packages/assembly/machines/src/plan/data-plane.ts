@@ -1,85 +1,143 @@
-/** Plans the data plane of a host: its DNS server and ingress controller, and the options that its other components need for it. */
-import type { OptionsOf } from '../../../cluster/src/manager/component.ts';
-import type { controllers } from '../../../cluster/src/components/control-plane/controllers.ts';
-import type { NodeObjectsOptions } from '../components/node-objects.ts';
-import type { dns } from '../../../cluster/src/components/node/dns.ts';
-import type { ingress } from '../../../cluster/src/components/node/ingress.ts';
-import type { kubelet } from '../../../cluster/src/components/node/kubelet.ts';
-import type { proxy } from '../../../cluster/src/components/node/proxy.ts';
-import { dataPlanePorts, ingressService, ingressUser, nodePorts, policiesLoadedFile } from '../requirements.ts';
-import type { ClusterSpec } from '../../../cluster/src/spec.ts';
+/** Plans the node of a machine: its credential, its API load balancer, and its kubelet, proxy, DNS server and ingress controller. */
 import {
+  type Addition,
+  type AddonWatchOptions,
   type Identity,
+  type Machine,
   type PlanInput,
   type Planned,
+  type PlannedDnsOptions,
+  type PlannedIngressOptions,
+  type PlannedKubeletOptions,
+  type PlannedProxyOptions,
   apiClient,
-  isHost,
+  componentPorts,
   kubeconfigOf,
+  loopback,
   monitoringOptions,
-  nodeCredential,
-  portsOf,
-} from '../../../cluster/src/plan/planning.ts';
+} from '@flotilla/cluster';
+import type { LoopbackBalancerOptions } from '../components/loopback-balancer.ts';
+import type { NodeCredentialOptions } from '../components/node-credential.ts';
+import type { NodeReportOptions } from '../components/node-report.ts';
+import type { ServerListOptions } from '../components/server-list.ts';
+import {
+  csiDirectory,
+  dataPlanePorts,
+  ingressService,
+  ingressUser,
+  nodePorts,
+  policiesLoadedFile,
+} from '../requirements.ts';
+import { type MachineSpec, nodeCredentialId } from '../spec.ts';
 
-/** The path that the manifests of CSI drivers name. It must be the same on every node, which the state directory is not. */
-export const hostCsiDirectory = '/var/lib/kubelet';
+export type MachineInput = PlanInput<MachineSpec>;
 
-export function hostKubeletOptions({ spec: { runtime, network }, state }: PlanInput): OptionsOf<typeof kubelet> {
-  return {
+/** Dependencies of a component that uses the node's credential. */
+const nodeClient = { ...apiClient, waitsFor: [...apiClient.waitsFor, 'node-credential'] };
+
+const nodeKubeconfig = ({ state }: MachineInput): string => state.kubeconfigOf(nodeCredentialId);
+
+const ownApiServer = ({ address, server }: Machine): string | undefined =>
+  server?.apiServer && `${address}:${server.apiServer.port}`;
+
+export function planLoopbackBalancer({
+  spec,
+  state,
+  machine,
+}: MachineInput): readonly Planned<LoopbackBalancerOptions>[] {
+  const options = {
+    port: spec.balancerPort,
+    stateDirectory: state.root,
+    own: ownApiServer(machine),
+    probePeriodMs: (spec.timings.monitorGraceSeconds * 1000) / 4,
+  };
+  return [{ waitsFor: ['certificates'], options }];
+}
+
+export function planNodeCredential(input: MachineInput): readonly Planned<NodeCredentialOptions>[] {
+  const { spec, state, machine } = input;
+  const options = {
+    nodeName: machine.name,
+    kubeconfig: nodeKubeconfig(input),
+    stateDirectory: state.root,
+    server: `https://${loopback}:${spec.balancerPort}`,
+    own: ownApiServer(machine),
+  };
+  return [{ options }];
+}
+
+export function planServerList(input: MachineInput): readonly Planned<ServerListOptions>[] {
+  return [{ ...nodeClient, options: { kubeconfig: nodeKubeconfig(input), serversFile: input.state.apiServers } }];
+}
+
+export function planNodeAddonWatch(input: MachineInput): readonly Planned<AddonWatchOptions>[] {
+  return [{ ...nodeClient, options: { kubeconfig: nodeKubeconfig(input) } }];
+}
+
+export function planNodeReport(input: MachineInput): readonly Planned<NodeReportOptions>[] {
+  const options = { nodeName: input.machine.name, kubeconfig: nodeKubeconfig(input), stateDirectory: input.state.root };
+  return [{ ...nodeClient, options }];
+}
+
+export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptions> {
+  const {
+    spec: { runtime, network, dnsAddress },
+    state,
+  } = input;
+  const options: PlannedKubeletOptions = {
+    kubeconfig: nodeKubeconfig(input),
     ...(runtime && { runtime: runtime.type }),
     ...(runtime?.type === 'containerd' && { 'container-runtime-endpoint': runtime.endpoint }),
     'cluster-state-dir': state.root,
-    'cluster-dns': network.dns ? [network.dns.address] : [],
+    'cluster-dns': [dnsAddress],
     'pod-cidr': 'auto',
     ...(network.podCidr !== undefined && { 'cluster-cidr': [network.podCidr] }),
     // The DNS server would be an open resolver on a machine with a public address.
     'private-ports': [String(dataPlanePorts.dns)],
     'policies-loaded-file': policiesLoadedFile,
     'volume-directory': state.volumes,
-    'csi-dir': hostCsiDirectory,
+    'csi-dir': csiDirectory,
     'image-servers': state.apiServers,
   };
+  return { options, waitsFor: ['node-credential'] };
 }
 
-export function hostProxyOptions({ machine }: PlanInput): OptionsOf<typeof proxy> {
-  return {
+export function extendProxy(input: MachineInput): Addition<PlannedProxyOptions> {
+  const options: PlannedProxyOptions = {
+    kubeconfig: nodeKubeconfig(input),
     'proxy-mode': 'nftables',
     'node-load-balancers': true,
     'probe-nodes': true,
-    'local-dns': machine.address,
+    'local-dns': input.machine.address,
     'external-ip-allow-list': true,
     'policies-loaded-file': policiesLoadedFile,
-    'reserved-node-ports': reservedPorts(machine, machine.server ? 'server' : 'worker'),
+    'reserved-node-ports': reservedPorts(input.machine),
   };
+  // The proxy sends DNS queries to the server beside it.
+  return { options, waitsFor: ['node-credential', 'dns'] };
 }
 
-export function hostControllersOptions({ machine }: PlanInput): OptionsOf<typeof controllers> {
-  return { 'node-load-balancers': true, 'reserved-node-ports': reservedPorts(machine, 'server'), 'node-volumes': true };
+/** Flotilla's own ports on a machine, such as `6443/TCP`. */
+export function reservedPorts(machine: Machine): readonly string[] {
+  const ofNode = nodePorts(machine.server ? 'server' : 'worker');
+  return [...componentPorts(machine), ...ofNode.map(({ port, protocol }) => `${port}/${protocol.toUpperCase()}`)];
 }
 
-/** Flotilla's own ports, such as `6443/TCP`. */
-function reservedPorts(machine: PlanInput['machine'], role: 'server' | 'worker'): string[] {
-  return [...portsOf(machine), ...nodePorts(role).map(({ port, protocol }) => `${port}/${protocol.toUpperCase()}`)];
-}
-
-export function planHostDns(input: PlanInput): readonly Planned<OptionsOf<typeof dns>>[] {
-  const { host, address } = input.machine;
+export function planDns(input: MachineInput): readonly Planned<PlannedDnsOptions>[] {
+  const { address } = input.machine;
   const options = {
-    kubeconfig: input.state.kubeconfigOf(nodeCredential),
+    kubeconfig: nodeKubeconfig(input),
     address,
     port: dataPlanePorts.dns,
     ...monitoringOptions(input, { name: 'dns', address }),
   };
-  return host ? [{ ...apiClient, options }] : [];
+  return [{ ...nodeClient, options }];
 }
 
-const ingressIdentity: Identity = { id: 'ingress', user: ingressUser };
+export const ingressIdentity: Identity = { id: 'ingress', user: ingressUser };
 
-export function ingressIdentities(spec: ClusterSpec): readonly Identity[] {
-  return isHost(spec) ? [ingressIdentity] : [];
-}
-
-export function planIngress(input: PlanInput): readonly Planned<OptionsOf<typeof ingress>>[] {
-  const { host, server, address } = input.machine;
+export function planIngress(input: MachineInput): readonly Planned<PlannedIngressOptions>[] {
+  const { server, address } = input.machine;
   const options = {
     kubeconfig: kubeconfigOf(input, ingressIdentity),
     address,
@@ -89,11 +147,5 @@ export function planIngress(input: PlanInput): readonly Planned<OptionsOf<typeof
     'probe-nodes': true,
   };
   // It shares the proxy's probes.
-  return host && server ? [{ ...apiClient, waitsFor: [...apiClient.waitsFor, 'proxy'], options }] : [];
-}
-
-export function planNodeObjects({ spec, machine }: PlanInput): readonly Planned<NodeObjectsOptions>[] {
-  const { dns: service } = spec.network;
-  if (!machine.host || !machine.server || !service) return [];
-  return [{ waitsFor: ['admin', 'apiserver'], options: { dnsAddress: service.address } }];
+  return server ? [{ ...nodeClient, waitsFor: [...nodeClient.waitsFor, 'proxy'], options }] : [];
 }

@@ -1,18 +1,17 @@
-/** Removes all that Flotilla has put on a host, except the data of PersistentVolumes. Its supervisor must have stopped. */
+/** Removes all that Flotilla has put on a machine, except the data of PersistentVolumes. Its supervisor must have stopped. */
 import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { codeOf } from '@flotilla/base';
-import { removeTree, unmountBelow } from '@flotilla/linux';
+import { type MachineRecord, type StateDirectory, machineRunDirectory } from '@flotilla/cluster';
+import { endPods } from '@flotilla/cluster/kubelet';
 import { csiRecordsIn } from '@flotilla/kubelet';
+import { removeTree, unmountBelow } from '@flotilla/linux';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
-import { endPods } from '../../../cluster/src/components/node/kubelet-runtime.ts';
-import { cleanNodeNetwork } from '../system/pod-network.ts';
-import { hostCsiDirectory } from '../plan/data-plane.ts';
-import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { type StateDirectory, machineRunDirectory } from '../../../cluster/src/state/state-directory.ts';
 import type { MachineContext } from '../context.ts';
+import { csiDirectory } from '../requirements.ts';
 import { hasNodeRun } from '../supervisor/read-spec.ts';
+import { cleanNodeNetwork } from '../system/pod-network.ts';
 
 /** The directories that `cleanMachine` removes with all their content. `init` and `join` make sure that none is the user's. */
 export function ownDirectories({ root, logs, snapshots, sharedImages, pki }: StateDirectory): readonly string[] {
@@ -31,7 +30,7 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   if (hasNodeRun(state)) {
     await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
     // Another kubelet may own that directory, unless ours has had CSI volumes.
-    const csi = existsSync(csiRecordsIn(node)) ? ['pods', 'plugins'].map((name) => join(hostCsiDirectory, name)) : [];
+    const csi = existsSync(csiRecordsIn(node)) ? ['pods', 'plugins'].map((name) => join(csiDirectory, name)) : [];
     // A volume may be a bind mount of the user's files, which must not be deleted through it.
     for (const directory of [node, ...csi]) await unmountBelow(directory);
     await cleanNodeNetwork();

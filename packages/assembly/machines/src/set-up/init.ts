@@ -1,11 +1,11 @@
 /** The steps of `flotilla init` that `join` does not share. */
 import { messageOf } from '@flotilla/base';
+import type { MachineRecord } from '@flotilla/cluster';
+import { openStoreClient } from '@flotilla/cluster/observe';
 import { prefixRange } from '@flotilla/etcd-client';
-import { openStoreClient } from '../../../cluster/src/components/admin.ts';
-import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { overlappingRanges } from '../system/addresses.ts';
 import type { MachineContext } from '../context.ts';
 import type { Datastore } from '../datastore.ts';
+import { overlappingRanges } from '../system/addresses.ts';
 import { refuse, settingsProblems } from './preflight.ts';
 import { type InitRequest, newRecord, settingsOf } from './request.ts';
 

@@ -3,26 +3,32 @@ import { dirname } from 'node:path';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
 import { OperatingError, assert, silentLogger } from '@flotilla/base';
+import {
+  type ClusterSettings,
+  type MachineRecord,
+  adminCredential,
+  certificateFiles,
+  loadComponent,
+  planComponents,
+  rememberApiServers,
+  startComponent,
+  writeKeyFile,
+  writeMachineRecord,
+} from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
-import { startComponent } from '../../../cluster/src/manager/component.ts';
+import { withClients } from '../clients/clients.ts';
+import type { MachineContext } from '../context.ts';
+import { readDatastore } from '../datastore.ts';
 import { addLearner, withMembersLock } from '../membership/members.ts';
-import { adminCredential } from '../components/node-credential.ts';
-import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
-import { loadComponent, planComponents } from '../../../cluster/src/plan/catalog.ts';
-import { rememberApiServers } from '../../../cluster/src/state/api-servers.ts';
-import { type ClusterSettings, type MachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { machineCatalog } from '../plan/catalog.ts';
+import { hasNodeRun, ownMember, readMachineSpec } from '../supervisor/read-spec.ts';
+import { overlappingRanges } from '../system/addresses.ts';
 import type { ClusterInfo } from '../trust/cluster-info.ts';
 import { fetchClusterKeys } from '../trust/cluster-keys.ts';
 import { discoverCluster } from '../trust/discovery.ts';
 import { enrollNode } from '../trust/enrollment.ts';
 import { httpsCall } from '../trust/https-call.ts';
-import { writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
 import { flotillaConfig } from '../trust/objects.ts';
-import { overlappingRanges } from '../system/addresses.ts';
-import { withClients } from '../clients/clients.ts';
-import type { MachineContext } from '../context.ts';
-import { readDatastore } from '../datastore.ts';
-import { hasNodeRun, hostSpec, ownMember } from '../supervisor/read-spec.ts';
 import {
   clockProblems,
   memberPorts,
@@ -112,8 +118,9 @@ export async function obtainCredentials(
 /** Runs the supervisor's first jobs ahead of it: a server needs its certificates to add its member. */
 async function issueCertificates(record: MachineRecord, { state, clock, env }: MachineContext): Promise<void> {
   const context = { env, clock, logger: () => silentLogger, shared: {} };
-  for (const plan of planComponents(await hostSpec(state, record)).filter(({ kind }) => kind === 'certificates')) {
-    await startComponent(await loadComponent(plan.kind), plan, context);
+  const plans = planComponents(await readMachineSpec(state, record), machineCatalog);
+  for (const plan of plans.filter(({ kind }) => kind === 'certificates')) {
+    await startComponent(await loadComponent(machineCatalog, plan.kind), plan, context);
   }
 }
 

@@ -2,24 +2,27 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
 import { OperatingError, codeOf, endAll, messageOf, timeoutSignal } from '@flotilla/base';
+import {
+  type MachineRecord,
+  type PodWait,
+  certificateFiles,
+  nodeCertificateFile,
+  readMachineRecord,
+  readRunning,
+} from '@flotilla/cluster';
+import { drainNode, findNode, revokeNode } from '@flotilla/cluster/node-lifecycle';
+import { type Confirm, claimsOnNode, confirmStranding } from '@flotilla/cluster/volumes';
 import type { Member } from '@flotilla/etcd-client';
-import { checkRemoval, listMembers, removeLearner, removeMember } from '../membership/members.ts';
-import { nodeCertificateFile } from '../components/node-credential.ts';
-import type { PodWait } from '../../../cluster/src/node-lifecycle/pod-shutdown.ts';
-import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
-import { type MachineRecord, readMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { readRunning } from '../../../cluster/src/state/running-file.ts';
-import { revokeNode, revokeOwnNode } from '../trust/enrollment.ts';
-import { type Confirm, claimsOnNode, confirmStranding } from '../../../cluster/src/volumes/stranded-claims.ts';
-import { cleanMachine } from './clean.ts';
 import { type ClusterClients, withClients, withNodeClient } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
-import { drainNode, findNode } from '../../../cluster/src/node-lifecycle/drain.ts';
+import { checkRemoval, listMembers, removeLearner, removeMember } from '../membership/members.ts';
 import { ownMember } from '../supervisor/read-spec.ts';
+import { stopMachine, stopMachinePods } from '../supervisor/service.ts';
+import { revokeOwnNode } from '../trust/enrollment.ts';
+import { cleanMachine } from './clean.ts';
 import { emptyDatastore } from './init.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
-import { stopMachine, stopMachinePods } from '../supervisor/service.ts';
 
 export const serverLabel = 'node-role.kubernetes.io/control-plane';
 

@@ -5,13 +5,11 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
 import { OperatingError, codeOf, messageOf, parseIpv4Range, timeoutSignal } from '@flotilla/base';
+import { type ClusterSettings, type MachineRecord, type StateDirectory, cidrsOverlap } from '@flotilla/cluster';
 import { missingPackages } from '@flotilla/linux';
 import { checkContainerd } from '@flotilla/runtime';
-import { machinePorts } from '../spec.ts';
 import { type NodePort, cniPluginsProblem, nodePorts, nodeTools } from '../requirements.ts';
-import type { ClusterSettings, MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
-import { overlap } from '../../../cluster/src/ip-routes.ts';
+import { machinePorts } from '../spec.ts';
 import { ownDirectories } from './clean.ts';
 
 /** A clock that shows an earlier time than this release has never been set. */
@@ -70,7 +68,7 @@ export function settingsProblems({ podCidr, serviceCidr }: ClusterSettings): rea
   return [
     ...problem('--pod-cidr', podCidr, 23),
     ...problem('--service-cidr', serviceCidr, 27),
-    ...(overlap(podCidr, serviceCidr) ? [`--pod-cidr ${podCidr} overlaps --service-cidr ${serviceCidr}`] : []),
+    ...(cidrsOverlap(podCidr, serviceCidr) ? [`--pod-cidr ${podCidr} overlaps --service-cidr ${serviceCidr}`] : []),
   ];
 }
 

@@ -1,12 +1,12 @@
 /** The user's request to `init` or `join`, and the record that follows from it once the machine has been checked. */
 import { hostname } from 'node:os';
+import type { ClusterSettings, MachineRecord } from '@flotilla/cluster';
 import type { OpenedBackup } from '../backup/backup-file.ts';
-import type { JoinString } from '../trust/join-string.ts';
-import type { ClusterSettings, MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { chooseAddress, ownAddresses } from '../system/addresses.ts';
 import type { MachineContext } from '../context.ts';
 import type { Datastore } from '../datastore.ts';
 import { resumedCluster } from '../supervisor/read-spec.ts';
+import { chooseAddress, ownAddresses } from '../system/addresses.ts';
+import type { JoinString } from '../trust/join-string.ts';
 import { refuse } from './preflight.ts';
 
 /** The flags of both commands. Undefined: not given. */

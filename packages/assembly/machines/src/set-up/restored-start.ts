@@ -2,15 +2,15 @@
 import { join } from 'node:path';
 import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
+import { type MachineRecord, waitUntil, writeMachineRecord } from '@flotilla/cluster';
 import { type OpenedBackup, installKeys, snapshotName } from '../backup/backup-file.ts';
-import { beginGeneration } from '../trust/generation.ts';
 import { createStore, revokeRestoredCandidates } from '../backup/new-store.ts';
-import { type MachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
 import { withClients } from '../clients/clients.ts';
-import { type MachineContext, waitUntil } from '../context.ts';
+import type { MachineContext } from '../context.ts';
 import { ownMember, resumedCluster } from '../supervisor/read-spec.ts';
-import type { RestoreSteps } from './request.ts';
 import type { MachineService } from '../supervisor/service.ts';
+import { beginGeneration } from '../trust/generation.ts';
+import type { RestoreSteps } from './request.ts';
 
 export async function startRestored(
   backup: OpenedBackup,

@@ -2,20 +2,25 @@
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '@flotilla/base';
-import { listMembers } from '../membership/members.ts';
-import { adminCredential } from '../components/node-credential.ts';
-import { certificateFiles } from '../../../cluster/src/pki/cluster-certificates.ts';
-import { readApiServers, rememberApiServers } from '../../../cluster/src/state/api-servers.ts';
-import { type MachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { authorityHash } from '../trust/cluster-info.ts';
-import { enrollNode } from '../trust/enrollment.ts';
+import {
+  type MachineRecord,
+  adminCredential,
+  authorityHash,
+  certificateFiles,
+  readApiServers,
+  rememberApiServers,
+  waitUntil,
+  writeMachineRecord,
+} from '@flotilla/cluster';
 import { type ClusterClients, findServer, withClients } from '../clients/clients.ts';
-import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
+import { type MachineContext, requireRecord } from '../context.ts';
+import { listMembers } from '../membership/members.ts';
 import { isMemberRemoved } from '../supervisor/read-spec.ts';
-import { refuse } from './preflight.ts';
 import { awaitProcesses } from '../supervisor/readiness.ts';
-import type { MachineRequest } from './request.ts';
 import type { MachineService } from '../supervisor/service.ts';
+import { enrollNode } from '../trust/enrollment.ts';
+import { refuse } from './preflight.ts';
+import type { MachineRequest } from './request.ts';
 
 type Resuming = MachineContext & { readonly service: MachineService };
 

@@ -8,25 +8,30 @@ import { chmodSync, existsSync, rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
 import { OperatingError, messageOf, syncDirectory } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
+import {
+  type MachineRecord,
+  prepareStateDirectory,
+  readMachineRecord,
+  waitUntil,
+  writeMachineRecord,
+} from '@flotilla/cluster';
 import { toolEnvironment } from '@flotilla/linux';
 import { checkRunc } from '@flotilla/runtime';
+import { type ClusterClients, withClients } from '../clients/clients.ts';
+import { type MachineContext, refuseCopiedState, requireRecord } from '../context.ts';
+import { readDatastore, saveDatastore } from '../datastore.ts';
 import { learnersDue, listMembers, markCandidate } from '../membership/members.ts';
 import { faultTolerance } from '../membership/voters.ts';
-import { checkPodNetwork } from '../system/pod-network.ts';
-import { nodeCredential } from '../../../cluster/src/plan/planning.ts';
-import { type MachineRecord, readMachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { refuseCopyOfHost } from '../../../cluster/src/state/origin.ts';
-import { prepareStateDirectory } from '../../../cluster/src/state/state-directory.ts';
-import { createJoinString } from '../trust/tokens.ts';
-import { type ClusterClients, withClients } from '../clients/clients.ts';
-import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
-import { readDatastore, saveDatastore } from '../datastore.ts';
+import { nodeCredentialId } from '../spec.ts';
 import { resumedCluster } from '../supervisor/read-spec.ts';
+import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
+import { type MachineService, stopMachine } from '../supervisor/service.ts';
+import { checkPodNetwork } from '../system/pod-network.ts';
+import { createJoinString } from '../trust/tokens.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, claimFile, obtainCredentials, withLearner } from './join.ts';
 import { serverLabel, undoSetUp } from './leave.ts';
 import * as preflight from './preflight.ts';
-import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
 import {
   type InitRequest,
   type JoinRequest,
@@ -36,7 +41,6 @@ import {
   roleOf,
 } from './request.ts';
 import { resumeMachine } from './resume.ts';
-import { type MachineService, stopMachine } from '../supervisor/service.ts';
 
 export interface SetUpOptions extends MachineContext {
   readonly service: MachineService;
@@ -56,7 +60,7 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
   const { state, service } = options;
   preflight.refuse(preflight.privilegeProblems());
   const known = readMachineRecord(state);
-  refuseCopyOfHost(state);
+  refuseCopiedState(state);
   preflight.refuse([...preflight.toolProblems(), ...service.problems()]);
   if (known?.isComplete === true) await resumeMachine(await resumedRecord(known, request), request, options);
   else await setUp(request, known, options);
@@ -182,7 +186,7 @@ async function complete(options: SetUpOptions): Promise<void> {
   await awaitProcesses(options);
   const record = requireRecord(state);
   await awaitNode(record, options);
-  const node = { kubeconfig: state.kubeconfigOf(nodeCredential), nodeName: record.nodeName, signal };
+  const node = { kubeconfig: state.kubeconfigOf(nodeCredentialId), nodeName: record.nodeName, signal };
   if (record.origin === 'join') options.report(await checkPodNetwork(node));
   if (record.role === 'server') {
     const body = { metadata: { labels: { [serverLabel]: '' } } };

@@ -1,10 +1,16 @@
-/** A daemon that runs several planned components in its process: the control plane or the agent of a host. */
-import { type OptionTable, OperatingError, markHandled, systemRandomness } from '@flotilla/base';
-import type { Daemon, Shared } from '../../../cluster/src/manager/component.ts';
-import { tuneForControlPlane, tuneForKubelet } from '../../../cluster/src/components/v8-flags.ts';
-import type { ComponentPlan } from '../../../cluster/src/plan/planning.ts';
-import { type LaunchContext, launch } from '../../../cluster/src/assembly/launch.ts';
-import { createPlanManager } from '../../../cluster/src/assembly/plan-manager.ts';
+/** A daemon that runs several planned components in its process: the control plane or the agent of a machine. */
+import { OperatingError, type OptionTable, markHandled, systemRandomness } from '@flotilla/base';
+import {
+  type ComponentPlan,
+  type Daemon,
+  type LaunchContext,
+  type Shared,
+  createPlanManager,
+  launch,
+  tuneForControlPlane,
+  tuneForKubelet,
+} from '@flotilla/cluster';
+import { machineCatalog } from '../plan/catalog.ts';
 
 const table = {
   plans: { kind: 'string', default: '[]', help: 'The plans of the components, as JSON' },
@@ -21,7 +27,14 @@ export function processGroup(name: string): Daemon<typeof table> {
       let onFailure: LaunchContext['onFailure'];
       const stopped = new Promise<never>((_, reject) => (onFailure = reject));
       markHandled(stopped);
-      const context = { env, clock, randomness: systemRandomness, logger: logger(), restart: false };
+      const context = {
+        catalog: machineCatalog,
+        env,
+        clock,
+        randomness: systemRandomness,
+        logger: logger(),
+        restart: false,
+      };
       const manager = createPlanManager({
         clock,
         launch(plan) {

@@ -1,25 +1,26 @@
-/** Reads the spec of this host from its state directory. */
+/** Reads the spec of this machine from its state directory. */
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { generationNames, ownGeneration } from '../trust/generation.ts';
-import { machinePorts, machineSpec } from '../spec.ts';
-import type { OwnMember } from '../membership/members.ts';
-import { nodeCredential } from '../../../cluster/src/plan/planning.ts';
-import type { ClusterSpec } from '../../../cluster/src/spec.ts';
-import { readApiServers, splitHostPort } from '../../../cluster/src/state/api-servers.ts';
-import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
-import { overlap } from '../../../cluster/src/ip-routes.ts';
-import { ownAddresses } from '../system/addresses.ts';
+import {
+  type MachineRecord,
+  type StateDirectory,
+  cidrsOverlap,
+  readApiServers,
+  splitHostPort,
+} from '@flotilla/cluster';
 import { readDatastore } from '../datastore.ts';
+import type { OwnMember } from '../membership/members.ts';
+import { type MachineSpec, machinePorts, machineSpec, nodeCredentialId } from '../spec.ts';
+import { ownAddresses } from '../system/addresses.ts';
+import { generationNames, ownGeneration } from '../trust/generation.ts';
 
 /** Mirrors and credentials of registries, as k3s has them in /etc/rancher/k3s/registries.yaml. */
 const registriesFile = '/etc/flotilla/registries.yaml';
 
-export async function hostSpec(state: StateDirectory, record: MachineRecord): Promise<ClusterSpec> {
+export async function readMachineSpec(state: StateDirectory, record: MachineRecord): Promise<MachineSpec> {
   const addresses = (await ownAddresses()).map(({ address }) => address);
-  const outer = addresses.filter((address) => !overlap(`${address}/32`, record.settings.podCidr));
+  const outer = addresses.filter((address) => !cidrsOverlap(`${address}/32`, record.settings.podCidr));
   const spec = machineSpec(record, {
     stateDirectory: state.root,
     servers: readApiServers(state.apiServers).map((server) => splitHostPort(server).host),
@@ -48,5 +49,5 @@ export function isMemberRemoved(state: StateDirectory, { nodeName }: MachineReco
 
 /** False as long as no agent has started, and so nothing has changed the machine's network or run a pod. */
 export function hasNodeRun(state: StateDirectory): boolean {
-  return existsSync(state.kubeconfigOf(nodeCredential));
+  return existsSync(state.kubeconfigOf(nodeCredentialId));
 }

@@ -1,11 +1,10 @@
-/** Waits for a host's processes and its node, through `running.json` and the API: the supervisor may be another process. */
+/** Waits for a machine's processes and its node, through `running.json` and the API: the supervisor may be another process. */
 import { readFileSync } from 'node:fs';
 import { OperatingError, isRecord } from '@flotilla/base';
-import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { type RunningProcess, readRunning } from '../../../cluster/src/state/running-file.ts';
+import { type MachineRecord, type RunningProcess, readRunning, waitUntil } from '@flotilla/cluster';
+import { findNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
 import { withNodeClient } from '../clients/clients.ts';
-import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
-import { findNode, whyNotReady } from '../../../cluster/src/node-lifecycle/drain.ts';
+import { type MachineContext, requireRecord } from '../context.ts';
 import type { MachineService } from './service.ts';
 import { processTitle } from './supervisor.ts';
 

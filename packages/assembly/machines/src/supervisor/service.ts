@@ -1,16 +1,20 @@
-/** The two ways to keep a host's supervisor running: in this process, or as a systemd unit. */
+/** The two ways to keep a machine's supervisor running: in this process, or as a systemd unit. */
 import { existsSync } from 'node:fs';
 import { codeOf, messageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
+import {
+  type PodWait,
+  type StateDirectory,
+  processIdentity,
+  readRunning,
+  replaceFile,
+  waitUntil,
+} from '@flotilla/cluster';
 import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
-import { stopNodePods } from './stop-node-pods.ts';
-import type { PodWait } from '../../../cluster/src/node-lifecycle/pod-shutdown.ts';
-import { processIdentity } from '../../../cluster/src/state/process-identity.ts';
-import { readRunning } from '../../../cluster/src/state/running-file.ts';
-import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
-import { type MachineContext, requireRecord, waitUntil } from '../context.ts';
-import { refuseIfRunning, runMachine } from './supervisor.ts';
+import { type MachineContext, requireRecord } from '../context.ts';
 import { hasUnit, removeUnits, unitFile, unitName, unitText } from '../system/systemd-units.ts';
+import { stopNodePods } from './stop-node-pods.ts';
+import { refuseIfRunning, runMachine } from './supervisor.ts';
 
 export interface MachineService {
   /** Problems that would keep it from starting, a sentence each. */

@@ -1,11 +1,9 @@
 /** `flotilla stop-pods`: gives the pods of a machine their preStop hooks and grace periods, before it shuts down or leaves. */
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { OperatingError, codeOf, createLogger, endAll, sleep } from '@flotilla/base';
+import { type PodWait, type StateDirectory, machineRunDirectory, openPodShutdown } from '@flotilla/cluster';
+import { reopenRuntime, serveShutdown } from '@flotilla/cluster/kubelet';
 import { createKeptPodStopper } from '@flotilla/kubelet';
-import { reopenRuntime } from '../../../cluster/src/components/node/kubelet-runtime.ts';
-import { serveShutdown } from '../../../cluster/src/components/node/kubelet-shutdown.ts';
-import { type PodWait, openPodShutdown } from '../../../cluster/src/node-lifecycle/pod-shutdown.ts';
-import { type StateDirectory, machineRunDirectory } from '../../../cluster/src/state/state-directory.ts';
 
 /** A kubelet that is starting or exiting holds the runtime for a moment without answering. */
 const busyRetry = { attempts: 30, delayMs: 1_000 };

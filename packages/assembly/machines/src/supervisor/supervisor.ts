@@ -1,22 +1,32 @@
 /**
- * Runs a host from its record: the process that systemd or `--foreground` keeps. It starts the machine's processes,
+ * Runs a machine from its record: the process that systemd or `--foreground` keeps. It starts the machine's processes,
  * restarts them for ever, and starts over when the machine's address changes. It holds no client and no cache.
  */
 import { closeSync, openSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { type Logger, OperatingError, createLogger, endAll, messageOf, sleep, systemRandomness } from '@flotilla/base';
-import { assembleCluster } from '../../../cluster/src/assembly/assemble.ts';
-import { hostEnvironment, tuneForKubelet } from '../../../cluster/src/components/v8-flags.ts';
-import type { ProcessEvent } from '../../../cluster/src/manager/supervised-process.ts';
-import { runningRecord } from '../../../cluster/src/assembly/running-record.ts';
-import { type MachineRecord, writeMachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { markAsOriginal } from '../../../cluster/src/state/origin.ts';
-import { etcdctlEnvironment, readRunning, removeRunning, writeRunning } from '../../../cluster/src/state/running-file.ts';
-import { type StateDirectory, prepareStateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
-import { presentAddress } from '../system/addresses.ts';
+import {
+  type MachineRecord,
+  type ProcessEvent,
+  type StateDirectory,
+  assembleCluster,
+  etcdctlEnvironment,
+  hostEnvironment,
+  markAsOriginal,
+  prepareStateDirectory,
+  readRunning,
+  removeRunning,
+  replaceFile,
+  runningRecord,
+  tuneForKubelet,
+  writeMachineRecord,
+  writeRunning,
+} from '@flotilla/cluster';
 import { type MachineContext, requireRecord } from '../context.ts';
-import { hostSpec, isMemberRemoved, resumedCluster } from './read-spec.ts';
+import { machineCatalog } from '../plan/catalog.ts';
+import { presentAddress } from '../system/addresses.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
+import { isMemberRemoved, readMachineSpec, resumedCluster } from './read-spec.ts';
 
 export type { MachineContext };
 
@@ -70,7 +80,7 @@ async function followAddress({ state, clock, signal, report }: MachineContext): 
 
 async function runAtAddress(record: MachineRecord, context: MachineContext & { logger: Logger }): Promise<void> {
   const { state, clock, env, report, logger } = context;
-  const spec = await hostSpec(state, record);
+  const spec = await readMachineSpec(state, record);
   const running = runningRecord({ spec, state, outputs: {} }, state.machine);
   const lastExits = new Map<string, string>();
   let ready = false;
@@ -96,7 +106,7 @@ async function runAtAddress(record: MachineRecord, context: MachineContext & { l
       event.type === 'ready' ? `is ${event.restarts === 0 ? 'ready' : 'back'}` : `${event.how}; restarting it`;
     report(`${processTitle(record, event.name)} ${text}`);
   };
-  const assembly = assembleCluster(spec, {
+  const assembly = assembleCluster(spec, machineCatalog, {
     clock,
     env: hostEnvironment(env),
     logger,

@@ -1,7 +1,6 @@
-/** A host's IPv4 addresses and routes, and the choice of the address at which the other machines reach it. */
+/** A machine's IPv4 addresses and routes, and the choice of the address at which the other machines reach it. */
 import { OperatingError, ipv4Number, parseIpv4Range } from '@flotilla/base';
-import { type Route, ip, overlap } from '../../../cluster/src/ip-routes.ts';
-import type { ClusterSettings, MachineRecord } from '../../../cluster/src/state/machine-record.ts';
+import { type ClusterSettings, type IpRoute, type MachineRecord, cidrsOverlap, queryIp } from '@flotilla/cluster';
 
 export type OwnAddress = Pick<MachineRecord, 'address' | 'interface'>;
 
@@ -13,7 +12,7 @@ interface Link {
 
 /** The global addresses, also those of an interface whose cable is out. */
 export async function ownAddresses(): Promise<readonly OwnAddress[]> {
-  const links = await ip<Link>('address', 'show', 'scope', 'global');
+  const links = await queryIp<Link>('address', 'show', 'scope', 'global');
   return links.flatMap(({ ifname = '', addr_info: infos = [] }) =>
     infos.flatMap(({ local }) => (local === undefined ? [] : { address: local, interface: ifname })),
   );
@@ -51,7 +50,9 @@ export async function chooseAddress({ given, peer }: AddressChoice): Promise<Own
 }
 
 async function sourceAddress(all: readonly OwnAddress[], peer?: string): Promise<OwnAddress | undefined> {
-  const [route] = await (peer === undefined ? ip<Route>('route', 'show', 'default') : ip<Route>('route', 'get', peer));
+  const [route] = await (peer === undefined
+    ? queryIp<IpRoute>('route', 'show', 'default')
+    : queryIp<IpRoute>('route', 'get', peer));
   return all.find((own) => own.address === route?.prefsrc) ?? all.find((own) => own.interface === route?.dev);
 }
 
@@ -61,14 +62,14 @@ export async function presentAddress(recorded: OwnAddress): Promise<OwnAddress |
   const same = all.find((own) => own.address === recorded.address);
   if (same) return same;
   // A machine must not wander off to another network while its own interface is there.
-  const hasInterface = (await ip<Link>('link', 'show', 'dev', recorded.interface)).length > 0;
+  const hasInterface = (await queryIp<Link>('link', 'show', 'dev', recorded.interface)).length > 0;
   return hasInterface ? all.find((own) => own.interface === recorded.interface) : sourceAddress(all);
 }
 
 /** Returns a sentence for each range of the cluster that would hide a network of this machine. */
 export async function overlappingRanges({ podCidr, serviceCidr }: ClusterSettings): Promise<readonly string[]> {
-  const routes = await ip<Route>('route', 'show');
-  const addresses = (await ownAddresses()).map((own): Route => ({ dst: own.address, dev: own.interface }));
+  const routes = await queryIp<IpRoute>('route', 'show');
+  const addresses = (await ownAddresses()).map((own): IpRoute => ({ dst: own.address, dev: own.interface }));
   return Object.entries({ pod: podCidr, Service: serviceCidr }).flatMap(([name, cidr]) => {
     const route = [...routes, ...addresses].find((one) => hides(cidr, one));
     const on = route?.dev === undefined ? '' : ` on ${route.dev}`;
@@ -76,9 +77,9 @@ export async function overlappingRanges({ podCidr, serviceCidr }: ClusterSetting
   });
 }
 
-function hides(cidr: string, { dst, gateway }: Route): boolean {
+function hides(cidr: string, { dst, gateway }: IpRoute): boolean {
   const route = ipv4Number(dst) === undefined ? dst : `${dst}/32`;
   // A wider route through a gateway, such as a VPN's 10.0.0.0/8, says nothing about these addresses.
   const isCatchAll = gateway !== undefined && (parseIpv4Range(route)?.size ?? 0) > (parseIpv4Range(cidr)?.size ?? 0);
-  return !isCatchAll && overlap(cidr, route);
+  return !isCatchAll && cidrsOverlap(cidr, route);
 }

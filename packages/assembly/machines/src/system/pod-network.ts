@@ -1,4 +1,4 @@
-/** The pod network of a host, as `join` and `leave` see it: a check that it works, and its removal. */
+/** The pod network of a machine, as `join` and `leave` see it: a check that it works, and its removal. */
 import { rmSync } from 'node:fs';
 import { type Node, internalAddressOf, isReady, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';

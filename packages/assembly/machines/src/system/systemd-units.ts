@@ -3,12 +3,10 @@
  * `flotilla-shutdown.service` runs nothing until systemd stops it at a reboot or a power-off, and then stops the pods.
  * docs/decisions/stopped-pods-start-again.md says why it is not an inhibitor lock.
  */
-import { existsSync, mkdirSync, readFileSync, rmSync, rmdirSync, readdirSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, rmdirSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { type MachineRecord, type StateDirectory, packageFiles, replaceFile } from '@flotilla/cluster';
 import { hasSystemd, systemctl, unitArgument, unitString } from '@flotilla/linux';
-import { packageFiles } from '../../../cluster/src/package-files.ts';
-import type { MachineRecord } from '../../../cluster/src/state/machine-record.ts';
-import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
 
 export const unitName = 'flotilla.service';
 export const unitFile = `/etc/systemd/system/${unitName}`;

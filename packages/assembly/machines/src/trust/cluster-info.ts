@@ -1,7 +1,6 @@
 /** The ConfigMap `kube-public/cluster-info`, as kubeadm has it: the CA and one API server, signed with each worker token. */
 import { X509Certificate } from 'node:crypto';
 import type { ConfigMap } from '@flotilla/api';
-import { publicKeyHash } from '@flotilla/base';
 
 export const clusterInfo = { namespace: 'kube-public', name: 'cluster-info' } as const;
 
@@ -34,8 +33,4 @@ export function readClusterInfo({ data }: Pick<ConfigMap, 'data'>): ClusterInfo 
 
 export function signatureIn({ data }: Pick<ConfigMap, 'data'>, tokenId: string): string | undefined {
   return data?.[`jws-kubeconfig-${tokenId}`];
-}
-
-export function authorityHash(certificate: string): string {
-  return publicKeyHash(new X509Certificate(certificate).publicKey);
 }

@@ -4,13 +4,12 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join as joinPath } from 'node:path';
 import { serverTokens } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
+import { type StateDirectory, clusterKeyFiles, writeKeyFile } from '@flotilla/cluster';
 import type { ClusterInfo } from './cluster-info.ts';
 import { tokenRejected } from './discovery.ts';
 import { nameTaken } from './enrollment.ts';
 import { httpsCall } from './https-call.ts';
 import type { JoinString } from './join-string.ts';
-import { clusterKeyFiles, writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
 
 export interface KeysRequest extends ClusterInfo {
   readonly join: JoinString;

@@ -4,7 +4,8 @@
  */
 import { type ConfigMap, clusterInfoSignature } from '@flotilla/api';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';
-import { type ClusterInfo, authorityHash, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
+import { authorityHash } from '@flotilla/cluster';
+import { type ClusterInfo, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
 import { httpsCall } from './https-call.ts';
 import type { JoinString } from './join-string.ts';
 

@@ -1,15 +1,15 @@
 /** The beginning and the end of a node's identity (docs/decisions/node-identity.md). */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { configMaps, isReason, nodeIdentityPlace, nodes } from '@flotilla/api';
+import { isReason, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, codeOf, messageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
+import { type StateDirectory, writeKeyFile } from '@flotilla/cluster';
+import { revokeNode } from '@flotilla/cluster/node-lifecycle';
 import { clientCertificate, readPair, requestCertificate, servingCertificate } from '@flotilla/kubelet';
-import type { StateDirectory } from '../../../cluster/src/state/state-directory.ts';
 import type { ClusterInfo } from './cluster-info.ts';
 import { tokenRejected } from './discovery.ts';
-import { writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
 
 type Credential = { readonly token: string } | { readonly cert: string; readonly key: string };
 
@@ -107,12 +107,6 @@ async function isAccepted(call: Promise<unknown>): Promise<boolean> {
     if (isReason(error, 'Unauthorized')) return false;
     throw error;
   }
-}
-
-/** Deletes a Node and its identity, if they exist. Its keys are refused from then on, and its name is free. */
-export async function revokeNode(api: ApiClient, name: string): Promise<void> {
-  await unlessNotFound(api.resource(nodes).delete({ name }));
-  await unlessNotFound(api.resource(configMaps).delete(nodeIdentityPlace(name)));
 }
 
 /** Like `revokeNode`, with the node's own credential, whose rejection is then the sign of success. */

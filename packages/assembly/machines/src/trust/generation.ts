@@ -5,8 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { codeOf } from '@flotilla/base';
-import { type StateDirectory, replaceFile } from '../../../cluster/src/state/state-directory.ts';
-import { generationFile, writeKeyFile } from '../../../cluster/src/pki/key-files.ts';
+import { type StateDirectory, generationFile, replaceFile, writeKeyFile } from '@flotilla/cluster';
 
 const read = (file: string): number => (existsSync(file) ? Number(readFileSync(file, 'utf8')) || 0 : 0);
 

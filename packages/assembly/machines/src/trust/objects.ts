@@ -2,8 +2,6 @@
 import {
   type KubeObject,
   addonSettings,
-  clusterRoleBindings,
-  clusterRoles,
   configMaps,
   externalIpAllowList,
   gitVersion,
@@ -12,7 +10,8 @@ import {
   roles,
   serverTokens,
 } from '@flotilla/api';
-import type { ResourceType } from '@flotilla/api-client';
+import type { ApiClient } from '@flotilla/api-client';
+import { type WantedObject, bindClusterRole, grant, groupSubject, userSubject } from '@flotilla/cluster/objects';
 import { sharedImagesMap } from '@flotilla/oci/shared-images';
 import { type ClusterInfo, clusterInfo, clusterInfoKubeconfig } from './cluster-info.ts';
 import { workerTokenGroup } from './tokens.ts';
@@ -25,34 +24,9 @@ export interface JoinSettings {
   readonly dnsAddress: string | undefined;
 }
 
-export interface WantedObject {
-  readonly type: ResourceType & { readonly apiVersion: string };
-  readonly object: Pick<KubeObject, 'metadata'> & Readonly<Record<string, unknown>>;
-  /** Whether administrators may edit it: it is then only created. */
-  readonly isEditable?: boolean;
-  /** Those of its fields that no update can change. An object that differs in them is deleted first. */
-  readonly immutable?: object;
-}
-
 const apiGroup = 'rbac.authorization.k8s.io';
-const group = (name: string): rbacV1.Subject => ({ apiGroup, kind: 'Group', name });
-export const user = (name: string): rbacV1.Subject => ({ apiGroup, kind: 'User', name });
-const [workerTokens, allNodes] = [group(workerTokenGroup), group('system:nodes')];
+const [workerTokens, allNodes] = [groupSubject(workerTokenGroup), groupSubject('system:nodes')];
 const certificateRole = 'system:certificates.k8s.io:certificatesigningrequests';
-
-function binding(name: string, role: string, subject: rbacV1.Subject): WantedObject {
-  const roleRef = { apiGroup, kind: 'ClusterRole', name: role };
-  return { type: clusterRoleBindings, object: { metadata: { name }, roleRef, subjects: [subject] } };
-}
-
-/** A ClusterRole and its binding. */
-export function grant(
-  name: string,
-  subject: rbacV1.Subject,
-  rules: readonly rbacV1.PolicyRule[],
-): readonly WantedObject[] {
-  return [{ type: clusterRoles, object: { metadata: { name }, rules } }, binding(name, name, subject)];
-}
 
 /** A Role and its binding, for reading one ConfigMap. */
 function readers(
@@ -77,7 +51,7 @@ const kubeadmConfig = { namespace: 'kube-system', name: 'kubeadm-config' };
 const kubeletConfig = { namespace: 'kube-system', name: 'kubelet-config' };
 
 const rights: readonly WantedObject[] = [
-  ...readers('kubeadm:bootstrap-signer-clusterinfo', clusterInfo, [user('system:anonymous')]),
+  ...readers('kubeadm:bootstrap-signer-clusterinfo', clusterInfo, [userSubject('system:anonymous')]),
   ...readers('kubeadm:nodes-kubeadm-config', kubeadmConfig, [workerTokens, allNodes]),
   ...readers('kubeadm:kubelet-config', kubeletConfig, [workerTokens, allNodes]),
   ...readers('flotilla:config', flotillaConfig, [workerTokens, allNodes]),
@@ -87,15 +61,15 @@ const rights: readonly WantedObject[] = [
   ...readers('flotilla:addons', addonSettings, [allNodes], ['get', 'list', 'watch']),
   ...readers('flotilla:external-ips', externalIpAllowList, [allNodes], ['get', 'list', 'watch']),
   ...grant('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
-  binding('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
-  binding('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),
-  binding('kubeadm:node-autoapprove-certificate-rotation', `${certificateRole}:selfnodeclient`, allNodes),
-  binding(
+  bindClusterRole('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
+  bindClusterRole('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),
+  bindClusterRole('kubeadm:node-autoapprove-certificate-rotation', `${certificateRole}:selfnodeclient`, allNodes),
+  bindClusterRole(
     'flotilla:kubelet-serving-approver',
     'system:certificates.k8s.io:kubelet-serving-approver',
-    user('system:kube-controller-manager'),
+    userSubject('system:kube-controller-manager'),
   ),
-  ...grant('flotilla:server-keys', group(serverTokens.group), [
+  ...grant('flotilla:server-keys', groupSubject(serverTokens.group), [
     { verbs: ['post'], nonResourceURLs: [serverTokens.path] },
   ]),
   ...readers('flotilla:shared-images', sharedImagesMap, [allNodes]),
@@ -164,4 +138,15 @@ rotateCertificates: true
 serverTLSBootstrap: true
 staticPodPath: /etc/kubernetes/manifests
 `;
+}
+
+/** `members` is the JSON of `MemberReport[]`, `backups` that of `BackupReport`, and `lastBackup` a time. */
+export async function publish(
+  api: ApiClient,
+  key: 'members' | 'backups' | 'lastBackup',
+  value: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const patch = { type: 'application/merge-patch+json', body: { data: { [key]: value } } } as const;
+  await api.resource(configMaps).patch(statusReport, patch, { signal });
 }

@@ -12,7 +12,8 @@ import {
 } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
-import { authorityHash, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
+import { authorityHash } from '@flotilla/cluster';
+import { clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
 import { type MachineRole, formatJoinString } from './join-string.ts';
 
 export type { MachineRole };

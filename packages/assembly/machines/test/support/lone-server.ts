@@ -4,13 +4,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ApiClient, type ApiClientOptions, createApiClient } from '@flotilla/api-client';
 import { type EndStep, endAll, silentLogger, systemClock } from '@flotilla/base';
+import {
+  type AdminClients,
+  type MachineRecord,
+  type Shared,
+  type StateDirectory,
+  loadComponent,
+  makeStateDirectory,
+  planComponents,
+  provided,
+  startComponent,
+  stateDirectoryAt,
+  writeMachineRecord,
+} from '@flotilla/cluster';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import { type AdminClients, type Shared, provided, startComponent } from '../../../cluster/dist/manager/component.js';
-import { machineSpec } from '../../dist/spec.js';
-import { loadComponent, planComponents } from '../../../cluster/dist/plan/catalog.js';
-import type { ClusterSpec } from '../../../cluster/dist/spec.js';
-import { type MachineRecord, writeMachineRecord } from '../../../cluster/dist/state/machine-record.js';
-import { type StateDirectory, makeStateDirectory, stateDirectoryAt } from '../../../cluster/dist/state/state-directory.js';
+import { machineCatalog } from '../../dist/plan/catalog.js';
+import { type MachineSpec, machineSpec } from '../../dist/spec.js';
 
 export type Credential = { readonly token: string } | { readonly cert: string; readonly key: string };
 
@@ -45,12 +54,12 @@ export async function startLoneServer(): Promise<LoneServer> {
   const state = newState();
   makeStateDirectory(state);
   const port = await reservePort();
-  const plans = planComponents(await specOf(state, port));
+  const plans = planComponents(await specOf(state, port), machineCatalog);
   const cleanups: EndStep[] = [() => rmSync(directory, { recursive: true, force: true })];
   let shared: Shared = {};
   for (const plan of kinds.flatMap((kind) => plans.filter((one) => one.kind === kind))) {
     const context = { env: {}, clock: systemClock, logger: () => silentLogger, shared };
-    const started = await startComponent(await loadComponent(plan.kind), plan, context);
+    const started = await startComponent(await loadComponent(machineCatalog, plan.kind), plan, context);
     shared = { ...shared, ...started.shared };
     cleanups.unshift(() => started.close?.());
   }
@@ -73,7 +82,7 @@ export async function startLoneServer(): Promise<LoneServer> {
   };
 }
 
-async function specOf(state: StateDirectory, port: number): Promise<ClusterSpec> {
+async function specOf(state: StateDirectory, port: number): Promise<MachineSpec> {
   const settings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
   const record: MachineRecord = {
     role: 'server',
@@ -102,8 +111,9 @@ async function specOf(state: StateDirectory, port: number): Promise<ClusterSpec>
   return {
     ...spec,
     // There is no load balancer: the components call the API server itself.
-    machines: [{ name: 'server', address, server, host: { apiPort: port, otherServers: [] } }],
-    apiServer: { ...spec.apiServer, options: { 'bind-address': address } },
+    machines: [{ name: 'server', address, server, isAdmin: true }],
+    balancerPort: port,
+    apiServer: { ...spec.apiServer, options: { ...spec.apiServer.options, 'bind-address': address } },
     controllers: [
       'serviceaccount-controller',
       ...['approving', 'signing'].map((part) => `certificatesigningrequest-${part}-controller`),

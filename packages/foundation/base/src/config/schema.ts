@@ -93,6 +93,59 @@ export function record<T extends object>(fields: { readonly [K in keyof T]: Sche
   };
 }
 
+export const anyText: Schema<string> = text(/^/, 'a string');
+
+export const anyNumber: Schema<number> = (value, path, report) => {
+  if (typeof value === 'number') return value;
+  report(path, `must be a number, not ${shown(value)}`);
+  return 0;
+};
+
+/** A list of any length. */
+export function anyList<T>(item: Schema<T>): Schema<readonly T[]> {
+  return (value, path, report) => {
+    if (Array.isArray(value)) return value.map((entry: unknown, i) => item(entry, [...path, i], report));
+    report(path, `must be a list, not ${shown(value)}`);
+    return [];
+  };
+}
+
+/** A mapping with any keys. @param problem is reported for a value that is no mapping */
+export function dictionary<T>(
+  item: Schema<T>,
+  problem: (value: unknown) => string = () => 'must be a mapping',
+): Schema<Readonly<Record<string, T>>> {
+  return (value, path, report) => {
+    const given = asMapping(value);
+    if (!given) report(path, problem(value));
+    return Object.fromEntries(
+      Object.entries(given ?? {}).map(([key, one]) => [key, item(one, [...path, key], report)]),
+    );
+  };
+}
+
+/**
+ * Like `record`, for a file that a program writes. Unknown fields are dropped, because a newer version may have added them, and a
+ * field whose value is undefined is left out.
+ */
+export function openRecord<T extends object>(fields: { readonly [K in keyof T]-?: Schema<T[K]> }): Schema<T> {
+  const exact = record<Record<string, unknown>>(fields);
+  return (value, path, report) => {
+    const given = asMapping(value);
+    const known = given && Object.fromEntries(Object.keys(fields).map((key) => [key, given[key]]));
+    return Object.fromEntries(Object.entries(exact(known, path, report)).filter(([, one]) => one !== undefined)) as T;
+  };
+}
+
+/** Reads a whole document. `value` is only of use if there are no problems. */
+export function checkDocument<T>(
+  schema: Schema<T>,
+  document: unknown,
+): { readonly value: T; readonly problems: readonly Problem[] } {
+  const problems: Problem[] = [];
+  return { value: schema(document, [], (path, message) => problems.push({ path, message })), problems };
+}
+
 function asMapping(value: unknown): Readonly<Record<string, unknown>> | undefined {
   return isRecord(value) ? value : undefined;
 }

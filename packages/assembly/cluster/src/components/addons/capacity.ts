@@ -9,12 +9,12 @@ import {
 import type { ApiClient } from '@flotilla/api-client';
 import { messageOf } from '@flotilla/base';
 import * as addon from '@flotilla/capacity';
+import { type Component, adminApi } from '../../manager/component.ts';
 import { addonRights } from '../../objects/addon-rights.ts';
-import type { WantedObject } from '../../../../machines/src/trust/objects.ts';
+import { ensure } from '../../objects/ensure-object.ts';
+import type { WantedObject } from '../../objects/wanted-objects.ts';
 import { isAddonOff } from '../addon-watch.ts';
 import { startWithClient } from '../api-client.ts';
-import { type Component, adminApi } from '../../manager/component.ts';
-import { ensure } from '../../objects/ensure-object.ts';
 import { type ReplicaSettings, createReplication } from '../replication.ts';
 
 export interface CapacityOptions extends Pick<addon.CapacityControllerOptions, 'identity' | 'leaseTtlSeconds'> {

@@ -13,11 +13,11 @@ import {
   startComposeController,
   writersPolicy,
 } from '@flotilla/compose/controller';
-import { addonRights } from '../../objects/addon-rights.ts';
-import type { WantedObject } from '../../../../machines/src/trust/objects.ts';
-import { startWithClient } from '../api-client.ts';
 import { type Component, adminApi } from '../../manager/component.ts';
+import { addonRights } from '../../objects/addon-rights.ts';
 import { ensure } from '../../objects/ensure-object.ts';
+import type { WantedObject } from '../../objects/wanted-objects.ts';
+import { startWithClient } from '../api-client.ts';
 import { type ReplicaSettings, createReplication } from '../replication.ts';
 
 export interface ComposeOptions extends Pick<ComposeControllerOptions, 'identity' | 'leaseTtlSeconds' | 'host'> {

@@ -1,4 +1,4 @@
-/** The servers from which a host fetches shared images. */
+/** The servers from which a machine fetches shared images. */
 import { loadKubeconfig } from '@flotilla/api-client';
 import type { ImageServers } from '@flotilla/cri';
 import { readApiServers } from '../../state/api-servers.ts';

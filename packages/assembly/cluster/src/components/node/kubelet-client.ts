@@ -23,7 +23,7 @@ interface NodeInput {
   readonly logger: Logger;
 }
 
-interface NodeClient {
+export interface NodeClient {
   readonly client: ApiClient;
   /** The certificate that the kubelet's server starts with. Undefined: the one that the flags name. */
   readonly keptServing: Pick<KubeletTls, 'cert' | 'key'> | undefined;

@@ -1,4 +1,4 @@
-/** The server of a kubelet's shutdown socket. `node/pod-shutdown.ts` has the protocol and the client. */
+/** The server of a kubelet's shutdown socket. `node-lifecycle/pod-shutdown.ts` has the protocol and the client. */
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';

@@ -4,6 +4,7 @@ import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import {
+  type Clock,
   type EndStep,
   OperatingError,
   type OptionTable,
@@ -18,30 +19,29 @@ import {
 } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import {
+  type KubeletOptions,
+  type KubeletTls,
   awaitPodCidr,
   evictionSettings,
   imageGcLimits,
-  type KubeletOptions,
   kubeletOptions,
-  type KubeletTls,
   parseReserved,
   shutdownPeriods,
   startKubelet,
 } from '@flotilla/kubelet';
-import { chooseNetwork, writeCniConfig } from '@flotilla/network';
+import { type NetworkChoice, chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
-import { projectsDirectory } from '../../../../local-cluster/src/state/project-records.ts';
-import { stateDirectoryAt } from '../../state/state-directory.ts';
-import { clientFlags, startOwning } from '../api-client.ts';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
-import { readImageServers } from './image-servers.ts';
-import { networkReport } from '../../../../machines/src/components/reports.ts';
+import { type Daemon, type StartedDaemon, logLevelOf } from '../../manager/component.ts';
 import { selfSignedCertificate } from '../../pki/self-signed.ts';
+import { stateDirectoryAt } from '../../state/state-directory.ts';
+import { projectsDirectory } from '../../state/state-home.ts';
+import { clientFlags, startOwning } from '../api-client.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
+import { readImageServers } from './image-servers.ts';
+import { type NodeClient, openNodeClient } from './kubelet-client.ts';
 import { type RuntimeChoice, defaultSandboxCidr, openRuntime, recordRuntimeChoice } from './kubelet-runtime.ts';
-import { openNodeClient } from './kubelet-client.ts';
 import { serveShutdown } from './kubelet-shutdown.ts';
-import { startNetworkReport } from './network-report.ts';
+import { networkReport, startNetworkReport } from './network-report.ts';
 
 const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
 
@@ -56,123 +56,152 @@ export const kubelet: Daemon<typeof table> = {
     return [...(await defaultNodeIpFlags()), ...flags];
   },
   async start(flags, { logger, clock }) {
-    const labels = parseLabels(flags['node-labels']);
-    const imageGc = imageGcLimits(flags);
-    const eviction = evictionSettings(flags);
-    const periods = shutdownPeriods(flags);
-    const shutdownMs = periods.reduce((sum, { graceSeconds }) => sum + graceSeconds * 1_000, 0);
-    const reserved = (['kube-reserved', 'system-reserved'] as const).map((flag) => parseReserved(flag, flags[flag]));
-    const isAllocated = flags['pod-cidr'] === 'auto';
-    const givenNetwork = isAllocated ? undefined : chooseNetwork(flags);
+    const settings = parseSettings(flags);
+    const givenNetwork = flags['pod-cidr'] === 'auto' ? undefined : chooseNetwork(flags);
     const tls = await readTls(flags);
     const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
-    const log = logger(logLevelOf(flags['log-level']));
-    const metrics = new Metrics();
-    const node = await openNodeClient(flags, { nodeName, authorities: tls.clientCa, metrics, logger: log });
-    const clusterId = flags['cluster-id'] ?? 'default';
-    const sandbox = flags.runtime === 'sandbox';
-    // Pods that die with this process anyway are stopped gracefully first.
-    const stopPodsOnClose = flags['stop-pods-on-exit'] || (sandbox && flags['end-pods-when-killed']);
+    const own = { nodeName, metrics: new Metrics(), logger: logger(logLevelOf(flags['log-level'])) };
+    const node = await openNodeClient(flags, { ...own, authorities: tls.clientCa });
     return startOwning(node.client, async (client) => {
-      const allocated = isAllocated ? await awaitPodCidr({ client, nodeName, clock, logger: log }) : undefined;
+      const allocated = givenNetwork ? undefined : await awaitPodCidr({ client, nodeName, clock, logger: own.logger });
       const network = givenNetwork ?? chooseNetwork(flags, allocated);
-      if (network.routes?.isManaged === true && !sandbox) await writeCniConfig(flags['cni-conf-dir'], network.routes);
-      // On systems other than Linux, pods share the node's address.
-      const givenCidr = process.platform === 'linux' ? (allocated ?? flags['pod-cidr']) : undefined;
-      const {
-        nodeAddress,
-        podCidr = sandbox && !network.cni ? defaultSandboxCidr : undefined,
-        ipv6,
-      } = familiesOf(flags['node-ip'], givenCidr);
-      const choice: RuntimeChoice = {
-        name: flags.runtime,
-        metrics,
-        endpoint: flags['container-runtime-endpoint'],
-        rootDirectory: flags['root-dir'],
-        clusterId,
-        nodeName,
-        nodeAddress,
-        podCidr,
-        ipv6,
-        network,
-        podMaxPids: flags['pod-max-pids'] > 0 ? flags['pod-max-pids'] : Infinity,
-        endsWhenKilled: flags['end-pods-when-killed'],
-        leavesService: !flags['stop-pods-on-exit'] && !flags['end-pods-when-killed'],
-        namespacesPid: flags['sandbox-namespaces'],
-        privatePaths: privatePathsOf(flags),
-        statePaths: localStatePaths(flags),
-        imageDirectory: flags['image-dir'],
-        registries: readRegistrySettings(flags.registries, { allowsLocalhost: flags['allow-localhost-registries'] }),
-        registryProxy: flags['registry-proxy'],
-        logger: log,
-      };
-      const runtime = await openRuntime(choice);
-      const report =
-        network.routes &&
-        startNetworkReport({ client, nodeName, annotation: networkReport.kubelet, clock, logger: log });
-      const running = await startKubelet({
-        nodeName,
-        clusterId,
-        dataDirectory: flags['root-dir'],
-        runtime,
-        runtimeAdvice: flags['runtime-advice'],
-        client,
-        nodeAddress,
-        podCidr,
-        ipv6,
-        podRoutes: network.routes && { ...network.routes, onRepairProblem: report?.set },
-        sharedVolumeDirectory: flags['local-volume-directory'] && resolve(flags['local-volume-directory']),
-        volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
-        csiDirectory: flags['csi-dir'],
-        dns: {
-          clusterDns: flags['cluster-dns'],
-          clusterDomain: flags['cluster-domain'],
-          node: await followResolver(flags['resolv-conf']),
-        },
-        server: {
-          host: flags.address,
-          port: flags.port,
-          tls: { ...tls, ...node.keptServing },
-          authorizationMode: flags['authorization-mode'] === 'AlwaysAllow' ? 'AlwaysAllow' : 'Webhook',
-          anonymousAuth: flags['anonymous-auth'],
-        },
-        ownCertificates: node.ownCertificates,
-        metrics,
-        labels,
-        maxPods: flags['max-pods'],
-        staticPodPath: flags['pod-manifest-path'],
-        imageFallback: flags['image-fallback'],
-        seccompDefault: flags['seccomp-default'],
-        policiesLoadedFile: flags['policies-loaded-file'],
-        imageServers: imageServersOf(flags),
-        imageGc,
-        eviction,
-        reserved,
-        shutdownPeriods: periods,
-        nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
-        stopPodsOnClose,
-        logger: log,
-      }).catch((error: unknown) => endAfter(error, [() => report?.close(), () => runtime.close()]));
-      const endings: EndStep[] = [() => running.close(), () => report?.close(), () => runtime.close()];
-      try {
-        if (!stopPodsOnClose) recordRuntimeChoice(choice);
-        const shutdown = await serveShutdown({ directory: flags['root-dir'], stopper: running, clock, logger: log });
-        endings.unshift(shutdown.close);
-        const closeHealthz = await openHealthz(flags);
-        return {
-          stopped: running.stopped,
-          ready: running.registered,
-          prepareToClose: stopPodsOnClose ? shutdown.stopPods : undefined,
-          close: () => endAll(endings).finally(closeHealthz),
-          shutdownMs,
-        };
-      } catch (error) {
-        return await endAfter(error, endings);
-      }
+      if (network.routes?.isManaged === true && flags.runtime !== 'sandbox')
+        await writeCniConfig(flags['cni-conf-dir'], network.routes);
+      const choice = chooseRuntime(flags, { ...own, network, allocated });
+      return await runKubelet(flags, { settings, choice, network, node, tls, clock });
     });
   },
   tuneProcess: tuneForKubelet,
 };
+
+/** Parses the flags that can be wrong, before anything is started. @throws OperatingError `INVALID_OPTIONS` */
+function parseSettings(flags: KubeletFlags) {
+  return {
+    labels: parseLabels(flags['node-labels']),
+    imageGc: imageGcLimits(flags),
+    eviction: evictionSettings(flags),
+    shutdownPeriods: shutdownPeriods(flags),
+    reserved: (['kube-reserved', 'system-reserved'] as const).map((flag) => parseReserved(flag, flags[flag])),
+  };
+}
+
+interface NodeFacts extends Pick<RuntimeChoice, 'nodeName' | 'network' | 'metrics' | 'logger'> {
+  /** The pod CIDRs of the Node, with `--pod-cidr auto`. */
+  readonly allocated: string | undefined;
+}
+
+/** Returns the options of the container runtime. @throws OperatingError `INVALID_OPTIONS` */
+export function chooseRuntime(
+  flags: KubeletFlags,
+  { nodeName, network, metrics, logger, allocated }: NodeFacts,
+): RuntimeChoice {
+  // On systems other than Linux, pods share the node's address.
+  const givenCidr = process.platform === 'linux' ? (allocated ?? flags['pod-cidr']) : undefined;
+  const {
+    nodeAddress,
+    podCidr = flags.runtime === 'sandbox' && !network.cni ? defaultSandboxCidr : undefined,
+    ipv6,
+  } = familiesOf(flags['node-ip'], givenCidr);
+  return {
+    name: flags.runtime,
+    metrics,
+    endpoint: flags['container-runtime-endpoint'],
+    rootDirectory: flags['root-dir'],
+    clusterId: flags['cluster-id'] ?? 'default',
+    nodeName,
+    nodeAddress,
+    podCidr,
+    ipv6,
+    network,
+    podMaxPids: flags['pod-max-pids'] > 0 ? flags['pod-max-pids'] : Infinity,
+    endsWhenKilled: flags['end-pods-when-killed'],
+    leavesService: !flags['stop-pods-on-exit'] && !flags['end-pods-when-killed'],
+    namespacesPid: flags['sandbox-namespaces'],
+    privatePaths: privatePathsOf(flags),
+    statePaths: localStatePaths(flags),
+    imageDirectory: flags['image-dir'],
+    registries: readRegistrySettings(flags.registries, { allowsLocalhost: flags['allow-localhost-registries'] }),
+    registryProxy: flags['registry-proxy'],
+    logger,
+  };
+}
+
+interface KubeletParts {
+  readonly settings: ReturnType<typeof parseSettings>;
+  readonly choice: RuntimeChoice;
+  readonly network: NetworkChoice;
+  readonly node: NodeClient;
+  readonly tls: KubeletTls;
+  readonly clock: Clock;
+}
+
+/** Opens the runtime, and starts the kubelet with its shutdown socket and its health port. */
+async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<StartedDaemon> {
+  const { settings, choice, network, node, tls, clock } = parts;
+  const { nodeName, clusterId, nodeAddress, podCidr, ipv6, metrics, logger } = choice;
+  const { client } = node;
+  // Pods that die with this process anyway are stopped gracefully first.
+  const stopPodsOnClose = flags['stop-pods-on-exit'] || (flags.runtime === 'sandbox' && flags['end-pods-when-killed']);
+  const shutdownMs = settings.shutdownPeriods.reduce((sum, { graceSeconds }) => sum + graceSeconds * 1_000, 0);
+  const runtime = await openRuntime(choice);
+  const report =
+    network.routes && startNetworkReport({ client, nodeName, annotation: networkReport.kubelet, clock, logger });
+  const running = await startKubelet({
+    nodeName,
+    clusterId,
+    dataDirectory: flags['root-dir'],
+    runtime,
+    runtimeAdvice: flags['runtime-advice'],
+    client,
+    nodeAddress,
+    podCidr,
+    ipv6,
+    podRoutes: network.routes && { ...network.routes, onRepairProblem: report?.set },
+    sharedVolumeDirectory: flags['local-volume-directory'] && resolve(flags['local-volume-directory']),
+    volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
+    csiDirectory: flags['csi-dir'],
+    dns: {
+      clusterDns: flags['cluster-dns'],
+      clusterDomain: flags['cluster-domain'],
+      node: await followResolver(flags['resolv-conf']),
+    },
+    server: {
+      host: flags.address,
+      port: flags.port,
+      tls: { ...tls, ...node.keptServing },
+      authorizationMode: flags['authorization-mode'] === 'AlwaysAllow' ? 'AlwaysAllow' : 'Webhook',
+      anonymousAuth: flags['anonymous-auth'],
+    },
+    ownCertificates: node.ownCertificates,
+    metrics,
+    ...settings,
+    maxPods: flags['max-pods'],
+    staticPodPath: flags['pod-manifest-path'],
+    imageFallback: flags['image-fallback'],
+    seccompDefault: flags['seccomp-default'],
+    policiesLoadedFile: flags['policies-loaded-file'],
+    imageServers: imageServersOf(flags),
+    nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
+    stopPodsOnClose,
+    logger,
+  }).catch((error: unknown) => endAfter(error, [() => report?.close(), () => runtime.close()]));
+  const endings: EndStep[] = [() => running.close(), () => report?.close(), () => runtime.close()];
+  try {
+    if (!stopPodsOnClose) recordRuntimeChoice(choice);
+    const shutdown = await serveShutdown({ directory: flags['root-dir'], stopper: running, clock, logger });
+    endings.unshift(shutdown.close);
+    const closeHealthz = await openHealthz(flags);
+    return {
+      stopped: running.stopped,
+      ready: running.registered,
+      prepareToClose: stopPodsOnClose ? shutdown.stopPods : undefined,
+      close: () => endAll(endings).finally(closeHealthz),
+      shutdownMs,
+    };
+  } catch (error) {
+    return await endAfter(error, endings);
+  }
+}
 
 /** Reads `10.0.0.5,fd00::5` and `10.244.1.0/24,fd00:10:244:1::/64`. @throws OperatingError `INVALID_OPTIONS` */
 function familiesOf(

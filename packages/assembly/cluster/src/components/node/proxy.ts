@@ -3,12 +3,11 @@ import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { proxyModeOf, proxyOptions, startProxy } from '@flotilla/proxy';
+import { type Daemon, logLevelOf } from '../../manager/component.ts';
 import { metricsPorts } from '../../spec.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
-import { networkReport } from '../../../../machines/src/components/reports.ts';
 import { monitoringFlags, monitoringOf, syncedCheck } from '../monitoring.ts';
-import { startNetworkReport } from './network-report.ts';
+import { networkReport, startNetworkReport } from './network-report.ts';
 import { withSuspects } from './suspects.ts';
 
 const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;

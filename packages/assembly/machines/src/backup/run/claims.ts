@@ -1,10 +1,14 @@
 /** Backs up the claims: runs their pods' hooks, stops the pods where a claim asks for that, and copies the files. */
 import { type Pod, persistentVolumeClaims } from '@flotilla/api';
 import { OperatingError, messageOf } from '@flotilla/base';
-import { type ClaimInfo, listClaims, recordBackup } from '../../../../cluster/src/volumes/claim-list.ts';
-import { listClaimPods } from '../../../../cluster/src/volumes/claim-pods.ts';
-import { holdClaim } from '../../../../cluster/src/volumes/hold-claim.ts';
-import { readClaim } from '../../../../cluster/src/volumes/read-claim.ts';
+import {
+  type ClaimInfo,
+  holdClaim,
+  listClaimPods,
+  listClaims,
+  readClaim,
+  recordBackup,
+} from '@flotilla/cluster/volumes';
 import { type ClaimSubject, describeSubject } from '../repository/catalog.ts';
 import { type ClaimBackupOptions, groupBySharedPods, parseClaimOptions, parseHook } from '../schedule/hooks.ts';
 import { type Copy, type RunContext, confirmCopy, copyToRepository } from './copy.ts';

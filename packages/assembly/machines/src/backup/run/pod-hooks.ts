@@ -5,7 +5,7 @@
 import { type Pod, isFinished, isReady, nodes, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
-import { execInPod } from '../../../../cluster/src/pod-exec.ts';
+import { execInPod } from '@flotilla/cluster/pod-exec';
 import { type PodHook, parseHook } from '../schedule/hooks.ts';
 import type { BackupLock } from '../schedule/lock.ts';
 import { readRecords } from '../schedule/records.ts';

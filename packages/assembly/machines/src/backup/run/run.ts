@@ -6,7 +6,7 @@ import { X509Certificate, createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, codeOf, messageOf, sleep } from '@flotilla/base';
-import type { StateDirectory } from '../../../../cluster/src/state/state-directory.ts';
+import type { StateDirectory } from '@flotilla/cluster';
 import { packMembers } from '../archive.ts';
 import { snapshotCluster, withScratch } from '../cluster-snapshot.ts';
 import { type Catalog, describeSubject, filterByCluster, shortId } from '../repository/catalog.ts';

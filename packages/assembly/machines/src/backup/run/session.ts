@@ -1,8 +1,8 @@
 /** The clients with which a server takes and restores backups, and the report that it publishes about them. */
 import { type ApiClient, type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
-import type { StateDirectory } from '../../../../cluster/src/state/state-directory.ts';
-import { publish } from '../../trust/status-report.ts';
+import type { StateDirectory } from '@flotilla/cluster';
+import { publish } from '../../trust/objects.ts';
 import type { ServerStore } from '../cluster-snapshot.ts';
 import type { ResticContext } from '../repository/restic.ts';
 import { type BackupRecords, type BackupSettings, readRecords } from '../schedule/records.ts';

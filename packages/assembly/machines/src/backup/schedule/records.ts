@@ -6,8 +6,8 @@
 import { createCipheriv, createDecipheriv, createPrivateKey, hkdfSync, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { StateDirectory } from '@flotilla/cluster';
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
-import type { StateDirectory } from '../../../../cluster/src/state/state-directory.ts';
 import type { RepositoryAccess } from '../repository/access.ts';
 import type { PodHook } from './hooks.ts';
 

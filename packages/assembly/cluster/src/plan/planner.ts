@@ -1,0 +1,82 @@
+/** The pure function from a cluster spec and a catalog to the components of some machines. It knows no kind of cluster. */
+import type { Outputs } from '../manager/component.ts';
+import type { ClusterSpec } from '../spec.ts';
+import { type StateDirectory, stateDirectoryAt } from '../state/state-directory.ts';
+import type { Catalog } from './catalog.ts';
+import type { ComponentPlan } from './planning.ts';
+
+export interface PlanOptions {
+  /** Names of the machines to plan for. Default: all, as on a laptop. */
+  readonly machines?: readonly string[] | undefined;
+  /** Default: none yet. */
+  readonly outputs?: Outputs;
+  /** How often the certificates have been renewed since the start. Default: 0. */
+  readonly renewals?: number;
+}
+
+const groupStopGraceMs = 5_000;
+
+/** Returns the components in the order of the catalog. Process groups come last. */
+export function planComponents<Spec extends ClusterSpec>(
+  spec: Spec,
+  catalog: Catalog<NoInfer<Spec>>,
+  { machines: names, outputs = {}, renewals = 0 }: PlanOptions = {},
+): readonly ComponentPlan[] {
+  const { entries } = catalog;
+  const state = stateDirectoryAt(spec.stateDirectory);
+  const identities = entries.flatMap((one) => one.identities?.(spec) ?? []);
+  const certificates = entries.flatMap((one) => one.certificates?.(spec) ?? []);
+  const machines = spec.machines.filter(({ name, absence }) => !absence && (names?.includes(name) ?? true));
+  const { processes, logFiles } = spec.supervision;
+  const plans = entries.flatMap(({ kind, summary, group, restartsOnRenewal, addon, plan }) =>
+    machines
+      .flatMap((machine) => plan?.({ spec, state, outputs, machine, identities, certificates }) ?? [])
+      .map(({ name = kind, ...planned }): ComponentPlan => {
+        const isDaemon = summary !== undefined;
+        const sharesProcess = processes === 'one' || (processes === 'grouped' && group !== undefined);
+        const hasProcess = isDaemon && (!sharesProcess || planned.enter !== undefined);
+        return {
+          waitsFor: [],
+          uses: [],
+          stopGraceMs: 0,
+          argv: [],
+          ...planned,
+          name,
+          kind,
+          isDaemon,
+          addon,
+          generation: restartsOnRenewal ? renewals : 0,
+          placement: hasProcess ? 'process' : 'in-process',
+          logFile: isDaemon && logFiles ? state.log(name) : undefined,
+        };
+      }),
+  );
+  return processes === 'grouped' ? groupPlans(plans, catalog, state) : plans;
+}
+
+/** Replaces the plans of each group by that of one daemon, which gets them as JSON in its option `plans`. */
+function groupPlans(
+  plans: readonly ComponentPlan[],
+  { entries, groups = {} }: Catalog<never>,
+  state: StateDirectory,
+): readonly ComponentPlan[] {
+  const membersIn = (group: string | undefined): readonly ComponentPlan[] =>
+    plans.filter(({ kind }) => entries.find((one) => one.kind === kind)?.group === group);
+  const daemons = Object.entries(groups).flatMap(([group, dependencies]): ComponentPlan | [] => {
+    const members = membersIn(group);
+    if (members.length === 0) return [];
+    return {
+      name: group,
+      kind: group,
+      isDaemon: true,
+      placement: 'process',
+      argv: [],
+      stopGraceMs: groupStopGraceMs,
+      ...dependencies,
+      options: { plans: JSON.stringify(members) },
+      generation: 0,
+      logFile: state.log(group),
+    };
+  });
+  return [...membersIn(undefined), ...daemons];
+}

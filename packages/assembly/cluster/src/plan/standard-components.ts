@@ -1,0 +1,153 @@
+/**
+ * The catalog entries that more than one kind of cluster uses. A daemon's module is named after its kind, because
+ * `packages/cli/scripts/bundle.js` finds it so.
+ */
+import type { AddonWatchOptions } from '../components/addon-watch.ts';
+import type { AdminOptions } from '../components/admin.ts';
+import type { LogRotationOptions } from '../components/log-rotation.ts';
+import { entry } from './catalog.ts';
+import * as controlPlane from './control-plane.ts';
+import * as credentials from './credentials.ts';
+import * as node from './node.ts';
+import {
+  type PlanInput,
+  type Planned,
+  admin,
+  adminClient,
+  clientEndpoints,
+  prefersFirstEndpoint,
+  storeTls,
+} from './planning.ts';
+
+export const standardComponents = {
+  memberCertificates: entry({
+    kind: 'member-certificates',
+    load: async () => (await import('../pki/credential-jobs.ts')).certificates,
+    plan: credentials.planMemberCertificates,
+  }),
+  certificates: entry({
+    kind: 'certificates',
+    load: async () => (await import('../pki/credential-jobs.ts')).certificates,
+    plan: credentials.planCertificates,
+  }),
+  tokens: entry({
+    kind: 'tokens',
+    load: async () => (await import('../pki/credential-jobs.ts')).tokens,
+    plan: credentials.planTokens,
+  }),
+  kubeconfigs: entry({
+    kind: 'kubeconfigs',
+    load: async () => (await import('../pki/credential-jobs.ts')).kubeconfigs,
+    plan: credentials.planKubeconfigs,
+  }),
+  brain: entry({
+    kind: 'brain',
+    load: async () => (await import('../components/control-plane/brain.ts')).brain,
+    summary: "run one member of the replicated store; takes etcd's flags (also: brain restore, brain snapshot status)",
+    plan: controlPlane.planMember,
+  }),
+  memoryBrain: entry({
+    kind: 'memory-brain',
+    load: async () => (await import('../components/control-plane/memory-brain.ts')).memoryBrain,
+    plan: controlPlane.planMemoryMember,
+  }),
+  apiServer: entry({
+    kind: 'apiserver',
+    load: async () => (await import('../components/control-plane/apiserver.ts')).apiServer,
+    summary: 'run one API server',
+    restartsOnRenewal: true,
+    certificates: controlPlane.apiServerCertificates,
+    plan: controlPlane.planApiServer,
+  }),
+  scheduler: entry({
+    kind: 'scheduler',
+    load: async () => (await import('../components/control-plane/scheduler.ts')).scheduler,
+    summary: 'run one scheduler; several elect a leader',
+    restartsOnRenewal: true,
+    identities: () => [controlPlane.schedulerIdentity],
+    plan: controlPlane.planScheduler,
+  }),
+  controllers: entry({
+    kind: 'controllers',
+    load: async () => (await import('../components/control-plane/controllers.ts')).controllers,
+    summary: 'run one controller manager; several elect a leader',
+    restartsOnRenewal: true,
+    identities: () => [controlPlane.controllersIdentity],
+    plan: controlPlane.planControllers,
+  }),
+  /** Each kind of cluster plans its own instances. */
+  dns: entry({
+    kind: 'dns',
+    load: async () => (await import('../components/node/dns.ts')).dns,
+    summary: 'run one cluster DNS server',
+  }),
+  /** Each kind of cluster adds the credential and the runtime. */
+  kubelet: entry({
+    kind: 'kubelet',
+    load: async () => (await import('../components/node/kubelet.ts')).kubelet,
+    summary: 'run the kubelet of one node',
+    plan: node.planKubelet,
+  }),
+  /** Each kind of cluster adds the credential. */
+  proxy: entry({
+    kind: 'proxy',
+    load: async () => (await import('../components/node/proxy.ts')).proxy,
+    summary: 'run the Service proxy of one node',
+    plan: node.planProxy,
+  }),
+  simulatedNodes: entry({
+    kind: 'nodes',
+    load: async () => (await import('../components/node/nodes.ts')).simulatedNodes,
+    summary: 'simulate many nodes that run nothing, for tests at scale',
+    identities: node.simulatedNodesIdentities,
+    plan: node.planSimulatedNodes,
+  }),
+  /** Each kind of cluster plans its own instances. */
+  ingress: entry({
+    kind: 'ingress',
+    load: async () => (await import('../components/node/ingress.ts')).ingress,
+    summary: 'run an ingress controller',
+  }),
+  certificateRenewal: entry({
+    kind: 'certificate-renewal',
+    load: async () => (await import('../pki/certificate-renewal.ts')).certificateRenewal,
+    restartsOnRenewal: true,
+    plan: credentials.planCertificateRenewal,
+  }),
+  logRotation: entry({
+    kind: 'log-rotation',
+    load: async () => (await import('../components/log-rotation.ts')).logRotation,
+    plan: planLogRotation,
+  }),
+  admin: entry({
+    kind: 'admin',
+    load: async () => (await import('../components/admin.ts')).adminClients,
+    identities: () => [admin],
+    plan: planAdmin,
+  }),
+  addonWatch: entry({
+    kind: 'addon-watch',
+    load: async () => (await import('../components/addon-watch.ts')).addonWatch,
+    plan: planAddonWatch,
+  }),
+};
+
+function planLogRotation({ spec, state, machine }: PlanInput): readonly Planned<LogRotationOptions>[] {
+  const options = { directory: state.logs, maxBytes: 10 * 1024 * 1024 };
+  return spec.supervision.logFiles && machine === spec.machines[0] ? [{ options }] : [];
+}
+
+function planAdmin(input: PlanInput): readonly Planned<AdminOptions>[] {
+  const { spec, state, machine } = input;
+  if (!machine.isAdmin) return [];
+  const store = {
+    endpoints: clientEndpoints(input),
+    tls: storeTls(input, 'admin'),
+    prefersFirst: prefersFirstEndpoint(spec),
+  };
+  return [{ waitsFor: ['kubeconfigs'], uses: ['apiserver'], options: { kubeconfig: state.kubeconfig, store } }];
+}
+
+function planAddonWatch({ machine }: PlanInput): readonly Planned<AddonWatchOptions>[] {
+  return machine.isAdmin ? [{ ...adminClient, options: {} }] : [];
+}

@@ -1,0 +1,10 @@
+/** `@flotilla/cluster/volumes`: lists, reads, replaces and moves the data of claims. */
+export { exportClaim, importClaim } from './archive-files.ts';
+export { type ClaimInfo, listClaims, recordBackup } from './claim-list.ts';
+export { listClaimPods } from './claim-pods.ts';
+export type { ClaimName, VolumeContext } from './context.ts';
+export { holdClaim } from './hold-claim.ts';
+export { moveClaim } from './move-claim.ts';
+export { readClaim } from './read-claim.ts';
+export { type Replacement, replaceClaim, resetClaim } from './replace-claim.ts';
+export { type Confirm, claimsOnNode, confirmStranding } from './stranded-claims.ts';

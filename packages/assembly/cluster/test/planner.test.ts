@@ -1,0 +1,98 @@
+/** The planner, with catalogs that the tests make up and with that of the clusters for tests. */
+import t from 'tap';
+import { ephemeralCatalog, ephemeralSpec } from '../dist/assembly/ephemeral-cluster.js';
+import { daemonOptions } from '../dist/manager/component.js';
+import { type CatalogEntry, extendEntry, loadComponent } from '../dist/plan/catalog.js';
+import { planComponents } from '../dist/plan/planner.js';
+import type { ClusterSpec, Supervision } from '../dist/spec.js';
+
+const stateDirectory = '/state/a,b c';
+const external = { type: 'external', endpoints: ['http://127.0.0.1:1'], tls: undefined } as const;
+const specs = {
+  startCluster: ephemeralSpec({ store: { type: 'memory' }, controllers: ['*'], nodes: 1 }, stateDirectory),
+  envtest: ephemeralSpec({ store: external, controllers: ['namespace'], nodes: 0 }, stateDirectory),
+};
+const load = () => Promise.resolve({ start: () => Promise.resolve({}) });
+const job = (kind: string): CatalogEntry => ({ kind, load, plan: () => [{ options: {} }] });
+const daemon = (kind: string): CatalogEntry => ({ ...job(kind), summary: `run ${kind}` });
+const supervised = (processes: Supervision['processes']): ClusterSpec => ({
+  ...specs.startCluster,
+  supervision: { processes, restart: true, logFiles: true },
+});
+
+void t.test('a cluster for tests has a store unless it is given one, and a scheduler only if it has nodes', (t) => {
+  const kinds = (spec: ClusterSpec) =>
+    planComponents(spec, ephemeralCatalog)
+      .map(({ kind }) => kind)
+      .join(' ');
+  t.equal(kinds(specs.startCluster), 'tokens kubeconfigs memory-brain apiserver scheduler controllers nodes admin');
+  t.equal(kinds(specs.envtest), 'tokens kubeconfigs apiserver controllers admin');
+  t.end();
+});
+
+for (const [title, spec] of Object.entries(specs)) {
+  void t.test(`${title}: each daemon takes its planned options`, async (t) => {
+    for (const plan of planComponents(spec, ephemeralCatalog).filter(({ isDaemon }) => isDaemon)) {
+      const component = await loadComponent(ephemeralCatalog, plan.kind);
+      t.ok('flags' in component && daemonOptions(component, plan, {}), plan.name);
+    }
+  });
+
+  void t.test(`${title}: one more entry in the catalog adds a component and its credentials`, (t) => {
+    const auditor = { ...job('auditor'), identities: () => [{ id: 'auditor', user: 'system:auditor' }] };
+    const plans = planComponents(spec, { entries: [...ephemeralCatalog.entries, auditor] });
+    const optionsText = (kind: string) => JSON.stringify(plans.find((plan) => plan.kind === kind));
+    t.equal(plans.at(-1)?.kind, 'auditor');
+    t.match(optionsText('tokens'), 'system:auditor');
+    t.match(optionsText('kubeconfigs'), `${stateDirectory}/kubeconfigs/auditor`);
+    t.end();
+  });
+}
+
+void t.test('an extension replaces options of the same name, and adds to the dependencies', (t) => {
+  const base: CatalogEntry<ClusterSpec, { kept: number; replaced: number }> = {
+    kind: 'base',
+    load,
+    plan: () => [{ options: { kept: 1, replaced: 2 }, waitsFor: ['a'], uses: ['b'] }],
+  };
+  const extended = extendEntry(base, (_, { replaced }) => ({
+    options: { replaced: replaced + 1 },
+    waitsFor: ['c'],
+    uses: ['d'],
+  }));
+  const [plan] = planComponents(specs.envtest, { entries: [extended] });
+  t.strictSame([plan?.options, plan?.waitsFor, plan?.uses], [{ kept: 1, replaced: 3 }, ['a', 'c'], ['b', 'd']]);
+  t.end();
+});
+
+void t.test('a daemon has its own process unless the spec says one, and always if it enters other namespaces', (t) => {
+  const entries = [job('job'), daemon('plain'), extendEntry(daemon('inside'), () => ({ enter: ['--net=x'] }))];
+  const placements = (spec: ClusterSpec) => planComponents(spec, { entries }).map(({ placement }) => placement);
+  t.strictSame(placements(supervised('separate')), ['in-process', 'process', 'process']);
+  t.strictSame(placements(supervised('one')), ['in-process', 'in-process', 'process']);
+  t.end();
+});
+
+void t.test("a group's components become one daemon, and a group without components is left out", (t) => {
+  const catalog = {
+    entries: [{ ...daemon('a'), group: 'pair' }, daemon('alone'), { ...job('b'), group: 'pair' }],
+    groups: { pair: { waitsFor: ['alone'], uses: [] }, empty: { waitsFor: [], uses: [] } },
+  };
+  const plans = planComponents(supervised('grouped'), catalog);
+  t.match(plans, {
+    length: 2,
+    0: { kind: 'alone', placement: 'process' },
+    1: { kind: 'pair', placement: 'process', waitsFor: ['alone'], logFile: `${stateDirectory}/logs/pair.log` },
+  });
+  t.match(plans[1]?.options, { plans: /"kind":"a".*"placement":"in-process".*"kind":"b"/ });
+  t.end();
+});
+
+void t.test('a renewal of the certificates restarts only the components that read them once', (t) => {
+  const entries = [job('reloads'), { ...job('reads once'), restartsOnRenewal: true } as const];
+  t.strictSame(
+    planComponents(specs.envtest, { entries }, { renewals: 2 }).map(({ generation }) => generation),
+    [0, 2],
+  );
+  t.end();
+});

@@ -1,0 +1,23 @@
+/** A cluster on this machine: its config, its supervisor, its project, and its entries in the user's files. README.md lists the other entry points. */
+export { type ClusterConfig, maxNodes, namePattern } from './config/cluster-config.ts';
+export { loadClusterConfig, parseClusterConfig } from './config/load.ts';
+export { type ClusterSize, withSize } from './config/resize.ts';
+export { claimProject, releaseProject } from './project/claim-project.ts';
+export { type ProjectConflict, isConflict } from './project/match-project.ts';
+export { pointerFile, writePointer } from './project/pointer.ts';
+export { type ProjectClusters, findProjectClusters, listedClusters } from './project/project-clusters.ts';
+export { contextNameOf } from './state/context-name.ts';
+export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
+export { type Project, hasState, hasUnfinishedMigration, projectOfCluster } from './state/project-records.ts';
+export { type LocalCluster, withLocalCluster } from './supervisor/local-cluster.ts';
+export { AlreadyUpError } from './supervisor/prepare.ts';
+export type { Progress } from './supervisor/status-file.ts';
+export {
+  installService,
+  mergeKubeconfig,
+  refreshRegistrations,
+  removeRegistrations,
+  serviceOf,
+  uninstallService,
+} from './user/registrations.ts';
+export type { ServiceSpec } from './user/user-service.ts';

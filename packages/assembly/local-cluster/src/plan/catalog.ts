@@ -1,0 +1,99 @@
+/** The components of a local cluster. */
+import {
+  type Catalog,
+  addonControllers,
+  addonEntries,
+  entry,
+  extendEntry,
+  standardComponents,
+} from '@flotilla/cluster';
+import type { LocalSpec } from '../spec.ts';
+import * as localhost from './localhost.ts';
+import * as nodes from './nodes.ts';
+
+const standard = standardComponents;
+
+/** The addresses of a cluster depend on whether the cluster namespaces could be created. */
+const afterNamespaces = () => ({ waitsFor: ['namespaces'] });
+
+export const localCatalog: Catalog<LocalSpec> = {
+  entries: [
+    standard.memberCertificates,
+    standard.certificates,
+    extendEntry(standard.kubeconfigs, afterNamespaces),
+    entry({
+      kind: 'namespaces',
+      load: async () => (await import('../components/namespaces.ts')).clusterNamespaces,
+      plan: localhost.planNamespaces,
+    }),
+    entry({
+      kind: 'api-load-balancer',
+      load: async () => (await import('../components/host-access.ts')).apiLoadBalancer,
+      plan: localhost.planApiLoadBalancer,
+    }),
+    standard.brain,
+    extendEntry(standard.apiServer, afterNamespaces),
+    standard.scheduler,
+    extendEntry(standard.controllers, ({ state }) => ({ options: { 'local-volume-directory': state.volumes } })),
+    { ...standard.dns, identities: () => [localhost.dnsIdentity], plan: localhost.planDns },
+    {
+      ...extendEntry(standard.kubelet, nodes.extendKubelet),
+      identities: nodes.kubeletIdentities,
+      certificates: nodes.kubeletCertificates,
+    },
+    { ...extendEntry(standard.proxy, nodes.extendProxy), identities: () => [nodes.proxyIdentity] },
+    standard.simulatedNodes,
+    standard.certificateRenewal,
+    standard.logRotation,
+    standard.admin,
+    entry({
+      kind: 'default-objects',
+      load: async () => (await import('../components/default-objects.ts')).defaultObjects,
+      plan: localhost.planDefaultObjects,
+    }),
+    entry({
+      kind: 'node-settings',
+      load: async () => (await import('../components/node-settings.ts')).nodeSettings,
+      plan: localhost.planNodeSettings,
+    }),
+    entry({
+      kind: 'late-networks',
+      load: async () => (await import('../components/namespaces.ts')).lateNetworks,
+      plan: localhost.planLateNetworks,
+    }),
+    entry({
+      kind: 'csr-approver',
+      load: async () => (await import('../components/csr-approver.ts')).csrApprover,
+      plan: localhost.planCsrApprover,
+    }),
+    entry({
+      kind: 'service-routes',
+      load: async () => (await import('../components/host-access.ts')).serviceRoutes,
+      plan: localhost.planServiceRoutes,
+    }),
+    entry({
+      kind: 'host-proxy',
+      load: async () => (await import('../components/host-access.ts')).hostProxy,
+      plan: localhost.planHostProxy,
+    }),
+    standard.addonWatch,
+    ...addonEntries<LocalSpec>({
+      compose: extendEntry(addonControllers.compose, localhost.extendCompose),
+      ingress: entry({
+        kind: 'host-ingress',
+        load: async () => (await import('../components/host-access.ts')).hostIngress,
+        plan: localhost.planHostIngress,
+      }),
+      registry: entry({
+        kind: 'image-registry',
+        load: async () => (await import('../components/image-registry.ts')).imageRegistry,
+        plan: localhost.planImageRegistry,
+      }),
+      storage: entry({
+        kind: 'storage-class',
+        load: async () => (await import('../components/default-objects.ts')).storageClass,
+        plan: localhost.planStorageClass,
+      }),
+    }),
+  ],
+};

@@ -1,0 +1,76 @@
+/** Plans what the nodes of a local cluster need beyond the standard: credentials from the supervisor, and their network namespaces. */
+import {
+  type Addition,
+  type CertificateSpec,
+  type ClusterSpec,
+  type Identity,
+  type PlannedKubeletOptions,
+  type PlannedProxyOptions,
+  certificate,
+  kubeconfigOf,
+} from '@flotilla/cluster';
+import type { LocalInput } from './localhost.ts';
+
+export const nodeIdentity = (name: string) =>
+  ({ id: `kubelet-${name}`, user: `system:node:${name}`, group: 'system:nodes', onNode: true }) as const;
+
+const servingId = (name: string): string => `kubelet-${name}-serving`;
+
+export function kubeletIdentities({ machines }: ClusterSpec): readonly Identity[] {
+  return machines.flatMap(({ name, worker, absence }) => (worker && absence !== 'removed' ? nodeIdentity(name) : []));
+}
+
+export function kubeletCertificates({ machines }: ClusterSpec): readonly CertificateSpec[] {
+  return machines.flatMap(({ name, worker }): readonly CertificateSpec[] => {
+    if (!worker) return [];
+    const { user: commonName, group: organization } = nodeIdentity(name);
+    const hosts = [name, 'localhost', ...worker.certSans];
+    return [{ id: servingId(name), subject: { commonName, organization }, purpose: { type: 'server', hosts } }];
+  });
+}
+
+function sandboxOptions({ spec, state, outputs }: LocalInput): PlannedKubeletOptions {
+  return {
+    runtime: 'sandbox',
+    'sandbox-namespaces': outputs.namespaces?.pid,
+    'cluster-state-dir': state.root,
+    'resolv-conf': state.resolver,
+    'cluster-dns': spec.sandbox?.dns ? [spec.sandbox.dns.address] : [],
+    'allow-localhost-registries': true,
+    'registry-proxy': outputs.namespaces?.registryProxy,
+  };
+}
+
+export const proxyIdentity: Identity = { id: 'proxy', user: 'system:kube-proxy', onNode: true };
+
+export function extendKubelet(input: LocalInput): Addition<PlannedKubeletOptions> {
+  const {
+    spec: { runtime },
+    state,
+    machine,
+    outputs,
+  } = input;
+  const serving = certificate(input, servingId(machine.name));
+  return {
+    options: {
+      kubeconfig: kubeconfigOf(input, nodeIdentity(machine.name)),
+      ...(runtime.type === 'process' ? { 'runtime-advice': runtime.advice } : sandboxOptions(input)),
+      'local-volume-directory': state.volumes,
+      'tls-cert-file': serving.certificate,
+      'tls-private-key-file': serving.key,
+    },
+    enter: outputs.namespaces?.enterNode(machine.name),
+    // No pod may be scheduled to the node before it has its taints.
+    waitsFor: ['late-networks', ...(machine.worker?.settings ? ['node-settings'] : [])],
+    // Pods finish their requests while they terminate.
+    uses: ['host-proxy', 'host-ingress'],
+  };
+}
+
+export function extendProxy(input: LocalInput): Addition<PlannedProxyOptions> {
+  return {
+    options: { kubeconfig: kubeconfigOf(input, proxyIdentity) },
+    enter: input.outputs.namespaces?.enterNode(input.machine.name),
+    waitsFor: ['late-networks'],
+  };
+}

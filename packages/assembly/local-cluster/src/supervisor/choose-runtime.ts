@@ -1,0 +1,43 @@
+/** Decides between the sandbox and the process runtime, once the trial pod has run or failed. */
+import { OperatingError } from '@flotilla/base';
+import type { Assembly, RuntimeSpec } from '@flotilla/cluster';
+import { kubeletPorts } from '../config/cluster-config.ts';
+import { checkPortsFree } from '../config/ports.ts';
+import { SandboxUnavailableError } from '../spec.ts';
+import type { Preparation } from './prepare.ts';
+
+interface RuntimeChoice extends Pick<Preparation, 'config' | 'configFile'> {
+  readonly useRuntime: (runtime: RuntimeSpec) => void;
+}
+
+const plainPods = 'images will not run, and pods are plain processes that share this machine’s ports and files';
+
+const sandboxedPods = 'pods have a network, files and processes of their own';
+
+/**
+ * Waits for the cluster namespaces, and falls back to the process runtime if this machine allows none.
+ * @returns what pods have, for the user
+ * @throws OperatingError `SANDBOX_UNAVAILABLE` if the config needs the sandbox
+ */
+export async function settleRuntime(
+  assembly: Pick<Assembly, 'ready' | 'shared'>,
+  { config, configFile, useRuntime }: RuntimeChoice,
+): Promise<string> {
+  if (config.runtime === 'process') return plainPods;
+  try {
+    await assembly.ready(['namespaces']);
+    const limitation = assembly.shared.clusterNetwork?.limitation;
+    return limitation === undefined ? sandboxedPods : `${sandboxedPods}; ${limitation}`;
+  } catch (error) {
+    if (!(error instanceof SandboxUnavailableError)) throw error;
+    if (config.runtime === 'sandbox' || config.dualStack) {
+      const field = config.dualStack ? 'dualStack: true' : 'runtime: sandbox';
+      throw new OperatingError(error.code, `${field}: ${error.message}`, { cause: error });
+    }
+    await checkPortsFree(kubeletPorts(config), configFile);
+    useRuntime({ type: 'process', advice: `for a sandbox, ${error.remedy}` });
+    const host =
+      config.network.hostPorts.length > 0 ? ', and reach it as localhost, not as host.flotilla.internal' : '';
+    return `${plainPods}${host}, because a sandbox did not start (${error.reason}): \`flotilla doctor\` shows what to do`;
+  }
+}

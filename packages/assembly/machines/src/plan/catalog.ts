@@ -1,0 +1,121 @@
+/**
+ * The components of a machine, and its processes. Each Node process costs some 40 MB, so components share one wherever their
+ * failures need not be separate. The member keeps its own, so that a busy API server can't delay its heartbeats.
+ */
+import {
+  type Catalog,
+  type CatalogEntry,
+  addonControllers,
+  addonEntries,
+  entry,
+  extendEntry,
+  standardComponents,
+} from '@flotilla/cluster';
+import type { MachineSpec } from '../spec.ts';
+import * as dataPlane from './data-plane.ts';
+import * as server from './server.ts';
+
+type Entry = CatalogEntry<MachineSpec>;
+
+const standard = standardComponents;
+
+const addons = addonEntries<MachineSpec>({
+  ingress: { ...standard.ingress, identities: () => [dataPlane.ingressIdentity], plan: dataPlane.planIngress },
+  multicluster: extendEntry(addonControllers.multicluster, server.extendMulticluster),
+});
+
+/** These run in the supervisor's process, except the member. */
+const ungrouped: readonly Entry[] = [
+  standard.memberCertificates,
+  standard.certificates,
+  standard.kubeconfigs,
+  entry({
+    kind: 'loopback-balancer',
+    load: async () => (await import('../components/loopback-balancer.ts')).loopbackBalancer,
+    plan: dataPlane.planLoopbackBalancer,
+  }),
+  extendEntry(standard.brain, server.extendMember),
+  standard.certificateRenewal,
+  standard.logRotation,
+];
+
+const controlPlane: readonly Entry[] = [
+  standard.apiServer,
+  extendEntry(standard.scheduler, server.extendScheduler),
+  extendEntry(standard.controllers, server.extendControllers),
+  standard.admin,
+  entry({
+    kind: 'member-upkeep',
+    load: async () => (await import('../components/member-upkeep.ts')).memberUpkeep,
+    plan: server.planMemberUpkeep,
+  }),
+  entry({
+    kind: 'snapshots',
+    load: async () => (await import('../components/snapshot-schedule.ts')).scheduledSnapshots,
+    plan: server.planSnapshotSchedule,
+  }),
+  entry({
+    kind: 'backup-schedule',
+    load: async () => (await import('../components/backup-schedule.ts')).backupSchedule,
+    plan: server.planBackupSchedule,
+  }),
+  entry({
+    kind: 'store-report',
+    load: async () => (await import('../components/store-report.ts')).storeReport,
+    plan: server.planStoreReport,
+  }),
+  entry({
+    kind: 'image-sync',
+    load: async () => (await import('../components/image-sync.ts')).imageSync,
+    plan: server.planImageSync,
+  }),
+  entry({
+    kind: 'join-objects',
+    load: async () => (await import('../components/join-objects.ts')).joinObjects,
+    plan: server.planJoinObjects,
+  }),
+  entry({
+    kind: 'node-objects',
+    load: async () => (await import('../components/node-objects.ts')).nodeObjects,
+    plan: server.planNodeObjects,
+  }),
+  standard.addonWatch,
+  ...addons.filter(({ kind }) => kind !== 'ingress'),
+];
+
+const agent: readonly Entry[] = [
+  entry({
+    kind: 'node-credential',
+    restartsOnRenewal: true,
+    load: async () => (await import('../components/node-credential.ts')).nodeCredential,
+    plan: dataPlane.planNodeCredential,
+  }),
+  entry({
+    kind: 'server-list',
+    load: async () => (await import('../components/server-list.ts')).serverList,
+    plan: dataPlane.planServerList,
+  }),
+  { ...standard.dns, plan: dataPlane.planDns },
+  extendEntry(standard.kubelet, dataPlane.extendKubelet),
+  extendEntry(standard.proxy, dataPlane.extendProxy),
+  entry({
+    kind: 'node-report',
+    load: async () => (await import('../components/node-report.ts')).nodeReporter,
+    plan: dataPlane.planNodeReport,
+  }),
+  { ...standard.addonWatch, kind: 'node-addon-watch', plan: dataPlane.planNodeAddonWatch },
+  ...addons.filter(({ kind }) => kind === 'ingress'),
+];
+
+export const machineCatalog: Catalog<MachineSpec> = {
+  entries: [
+    ...ungrouped,
+    ...controlPlane.map((one) => ({ ...one, group: 'control-plane' })),
+    ...agent.map((one) => ({ ...one, group: 'agent' })),
+  ],
+  groups: {
+    // A server whose member is refused, as after a restore elsewhere, must not serve through the other members.
+    'control-plane': { waitsFor: ['kubeconfigs', 'brain'], uses: [] },
+    agent: { waitsFor: ['kubeconfigs', 'loopback-balancer'], uses: ['control-plane'] },
+  },
+};

@@ -1,0 +1,111 @@
+/** Plans what a server has beyond the standard control plane: the care of its member, snapshots, backups, shared images, and the objects for joining. */
+import {
+  type Addition,
+  type MulticlusterOptions,
+  type Planned,
+  type PlannedControllersOptions,
+  type PlannedMemberOptions,
+  certificateFiles,
+  kubeletAuthority,
+  memberUrl,
+  storeTls,
+} from '@flotilla/cluster';
+import type { BackupScheduleOptions } from '../components/backup-schedule.ts';
+import type { ImageSyncOptions } from '../components/image-sync.ts';
+import type { JoinObjectsOptions } from '../components/join-objects.ts';
+import type { MemberUpkeepOptions } from '../components/member-upkeep.ts';
+import type { NodeObjectsOptions } from '../components/node-objects.ts';
+import type { SnapshotScheduleOptions } from '../components/snapshot-schedule.ts';
+import type { StoreReportOptions } from '../components/store-report.ts';
+import { type MachineInput, reservedPorts } from './data-plane.ts';
+
+/** Dependencies of a component that uses the administrator's client and the API server beside it. */
+const needsApi = { waitsFor: ['admin', 'apiserver'] };
+
+/** All servers share one APIService, which names one port. */
+const hubPort = 6445;
+
+export function extendMember(): Addition<PlannedMemberOptions> {
+  return {
+    options: {
+      // `membership/voters.ts` makes its own checks. etcd's let a dead member block its own replacement.
+      'strict-reconfig-check': false,
+      'max-learners': 32,
+      'follow-peer-urls': true,
+      // A machine with several addresses may dial from another than its member's.
+      'peer-skip-client-san-verification': true,
+    },
+  };
+}
+
+/** The scheduler connects directly to the API server beside it. */
+export const extendScheduler = () => ({ waitsFor: ['apiserver'] });
+
+/** The controller manager gives nodes their certificates, and approves none that a node's identity does not cover. */
+export function extendControllers({ spec, state, machine }: MachineInput): Addition<PlannedControllersOptions> {
+  const { certificate, key } = certificateFiles(state.pki, kubeletAuthority);
+  const options: PlannedControllersOptions = {
+    controllers: [
+      ...spec.controllers,
+      'bootstrap-signer-controller',
+      'token-cleaner-controller',
+      'node-identity-controller',
+      '-certificatesigningrequest-approving-controller',
+    ],
+    'cluster-signing-kubelet-serving-cert-file': certificate,
+    'cluster-signing-kubelet-serving-key-file': key,
+    'node-load-balancers': true,
+    'reserved-node-ports': reservedPorts(machine),
+    'node-volumes': true,
+  };
+  return { options, waitsFor: ['apiserver'] };
+}
+
+export function extendMulticluster(_: MachineInput, { hub }: MulticlusterOptions): Addition<MulticlusterOptions> {
+  return { options: { hub: { ...hub, port: hubPort } } };
+}
+
+export function planMemberUpkeep(input: MachineInput): readonly Planned<MemberUpkeepOptions>[] {
+  const { spec, state, machine } = input;
+  const member = machine.server?.member;
+  if (!member) return [];
+  const peerUrl = memberUrl(spec, machine, member.peerPort);
+  const options = { name: member.name, peerUrl, stateDirectory: state.root, tls: storeTls(input, 'admin') };
+  return [{ waitsFor: ['admin'], options }];
+}
+
+export function planSnapshotSchedule({ machine, state }: MachineInput): readonly Planned<SnapshotScheduleOptions>[] {
+  return machine.server?.member ? [{ waitsFor: ['admin'], options: { directory: state.snapshots } }] : [];
+}
+
+export function planBackupSchedule({ machine, state }: MachineInput): readonly Planned<BackupScheduleOptions>[] {
+  const options = { nodeName: machine.name, stateDirectory: state.root, isDatastore: !machine.server?.member };
+  return machine.server ? [{ ...needsApi, options }] : [];
+}
+
+export function planStoreReport(input: MachineInput): readonly Planned<StoreReportOptions>[] {
+  return input.machine.server?.member ? [{ waitsFor: ['admin'], options: { tls: storeTls(input, 'admin') } }] : [];
+}
+
+export function planImageSync({ machine, state }: MachineInput): readonly Planned<ImageSyncOptions>[] {
+  const options = { directory: state.sharedImages, kubeconfig: state.kubeconfig, serversFile: state.apiServers };
+  return machine.server ? [{ ...needsApi, options }] : [];
+}
+
+export function planJoinObjects(input: MachineInput): readonly Planned<JoinObjectsOptions>[] {
+  const { spec, machine } = input;
+  if (!machine.server?.apiServer) return [];
+  const options = {
+    clusterName: spec.name,
+    serviceCidr: spec.network.serviceCidr,
+    podCidr: spec.network.podCidr,
+    dnsAddress: spec.dnsAddress,
+    address: `${machine.address}:${machine.server.apiServer.port}`,
+    authorityFile: certificateFiles(input.state.pki, 'ca').certificate,
+  };
+  return [{ ...needsApi, options }];
+}
+
+export function planNodeObjects({ spec, machine }: MachineInput): readonly Planned<NodeObjectsOptions>[] {
+  return machine.server ? [{ ...needsApi, options: { dnsAddress: spec.dnsAddress } }] : [];
+}
