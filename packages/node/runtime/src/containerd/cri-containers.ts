@@ -2,14 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, type Clock, type Logger, endAfter, unlessAborted } from '@flotilla/base';
-import type {
-  ContainerConfig,
-  Image,
-  ImageService,
-  PodSandboxStatus,
-  RuntimeNotice,
-  RuntimeService,
-} from '@flotilla/cri';
+import type { ContainerConfig, Image, ImageService, RuntimeNotice, RuntimeService } from '@flotilla/cri';
 import { StatusCode, isRpcError } from '@flotilla/wire';
 import { fittedLimits, podLimits } from '../pod-cgroup.ts';
 import { ContainerWatch } from './container-watch.ts';
@@ -42,25 +35,64 @@ export interface CriContainers {
   readonly watch: ContainerWatch;
 }
 
+type Queries = Pick<RuntimeService, 'version' | 'status' | 'podSandboxStatus' | 'listPodSandbox' | 'listContainers'>;
+
+interface Context extends CriContainersOptions {
+  readonly queries: Queries;
+  readonly watch: ContainerWatch;
+}
+
 export function createCriContainers(options: CriContainersOptions): CriContainers {
-  const { client, images, cgroups, pins, seccompDirectory, podMaxPids, nodeAddress, tell } = options;
+  const queries = createQueries(options);
+  const watch = new ContainerWatch({ ...options, containers: queries });
+  const context = { ...options, queries, watch };
+  const service: RuntimeService = {
+    ...queries,
+    ...createPodLifecycle(context),
+    ...createContainerLifecycle(context),
+    ...createContainerAccess(context),
+    getContainerEvents: ({ signal }) => watch.events(signal),
+  };
+  return { service, watch };
+}
+
+function createQueries({ client: { runtime }, nodeAddress }: CriContainersOptions): Queries {
+  return {
+    version: () => failed(runtime.Version({}), 'RUNTIME_FAILED'),
+    async status() {
+      const { status } = await failed(runtime.Status({}), 'RUNTIME_FAILED');
+      const conditions = (status?.conditions ?? []).map(({ type, status: holds, reason, message }) => ({
+        type: type as 'RuntimeReady' | 'NetworkReady',
+        status: holds ?? false,
+        reason: reason ?? '',
+        message: message ?? '',
+      }));
+      return { status: { conditions } };
+    },
+    async podSandboxStatus({ pod_sandbox_id: id }) {
+      const { status } = await failed(
+        runtime.PodSandboxStatus({ pod_sandbox_id: id }),
+        'RUNTIME_FAILED',
+        'SANDBOX_NOT_FOUND',
+      );
+      if (!status) throw new OperatingError('SANDBOX_NOT_FOUND', `containerd returned no status for the sandbox ${id}`);
+      return { status: sandboxStatusFromWire(status, nodeAddress) };
+    },
+    async listPodSandbox({ filter }) {
+      const answer = await failed(runtime.ListPodSandbox({ filter: sandboxFilterToWire(filter) }), 'RUNTIME_FAILED');
+      return { items: answer.items.map((item) => sandboxFromWire(item)) };
+    },
+    async listContainers({ filter }) {
+      const answer = await failed(runtime.ListContainers({ filter: containerFilterToWire(filter) }), 'RUNTIME_FAILED');
+      return { containers: answer.containers.map((item) => containerFromWire(item)) };
+    },
+  };
+}
+
+type PodLifecycle = Pick<RuntimeService, 'runPodSandbox' | 'stopPodSandbox' | 'removePodSandbox'>;
+
+function createPodLifecycle({ client, cgroups, podMaxPids, queries, watch }: Context): PodLifecycle {
   const { runtime } = client;
-
-  const statusOf = async (id: string): Promise<PodSandboxStatus> => {
-    const { status } = await failed(
-      runtime.PodSandboxStatus({ pod_sandbox_id: id }),
-      'RUNTIME_FAILED',
-      'SANDBOX_NOT_FOUND',
-    );
-    if (!status) throw new OperatingError('SANDBOX_NOT_FOUND', `containerd returned no status for the sandbox ${id}`);
-    return sandboxStatusFromWire(status, nodeAddress);
-  };
-
-  const imageForUser = async ({ image, linux }: ContainerConfig): Promise<Image | undefined> => {
-    const { run_as_user: user, run_as_username: name, run_as_group: group } = linux?.security_context ?? {};
-    return group && !user && name === undefined ? (await images.imageStatus({ image })).image : undefined;
-  };
-
   /**
    * Sandbox id → its pending teardown. These calls are serialized, because containerd fails if two tear down one
    * network at once.
@@ -74,27 +106,10 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
   const tearDown = async (id: string): Promise<void> => {
     await stopSandbox(client, id);
     watch.announce();
-    for (const { metadata } of (await service.listPodSandbox({ filter: { id } })).items) await cgroups.remove(metadata);
+    for (const { metadata } of (await queries.listPodSandbox({ filter: { id } })).items) await cgroups.remove(metadata);
   };
 
-  const fitPodOf = async (containerId: string): Promise<void> => {
-    const pod = watch.podOf(containerId);
-    if (pod) await cgroups.limit(pod.metadata, fittedLimits(podCgroupOf(cgroups, pod.metadata)));
-  };
-
-  const service: RuntimeService = {
-    version: () => failed(runtime.Version({}), 'RUNTIME_FAILED'),
-    async status() {
-      const { status } = await failed(runtime.Status({}), 'RUNTIME_FAILED');
-      const conditions = (status?.conditions ?? []).map(({ type, status: holds, reason, message }) => ({
-        type: type as 'RuntimeReady' | 'NetworkReady',
-        status: holds ?? false,
-        reason: reason ?? '',
-        message: message ?? '',
-      }));
-      return { status: { conditions } };
-    },
-
+  const lifecycle: PodLifecycle = {
     async runPodSandbox({ config, runtime_handler = '' }) {
       mkdirSync(config.log_directory, { recursive: true });
       const { metadata } = config;
@@ -106,7 +121,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       try {
         await cgroups.limit(metadata, podLimits(config, podMaxPids));
       } catch (error) {
-        await endAfter(error, [() => service.removePodSandbox(sandbox)]);
+        await endAfter(error, [() => lifecycle.removePodSandbox(sandbox)]);
       }
       return sandbox;
     },
@@ -119,21 +134,39 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
         await failed(unlessGone(runtime.RemovePodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
       });
     },
-    podSandboxStatus: async ({ pod_sandbox_id: id }) => ({ status: await statusOf(id) }),
-    async listPodSandbox({ filter }) {
-      const answer = await failed(runtime.ListPodSandbox({ filter: sandboxFilterToWire(filter) }), 'RUNTIME_FAILED');
-      return { items: answer.items.map((item) => sandboxFromWire(item)) };
-    },
+  };
+  return lifecycle;
+}
 
+type ContainerLifecycle = Pick<
+  RuntimeService,
+  'createContainer' | 'startContainer' | 'stopContainer' | 'updateContainerResources' | 'removeContainer'
+>;
+
+function createContainerLifecycle(context: Context): ContainerLifecycle {
+  const { client, endpoint, images, cgroups, pins, seccompDirectory, queries, watch } = context;
+  const { runtime } = client;
+
+  const imageForUser = async ({ image, linux }: ContainerConfig): Promise<Image | undefined> => {
+    const { run_as_user: user, run_as_username: name, run_as_group: group } = linux?.security_context ?? {};
+    return group && !user && name === undefined ? (await images.imageStatus({ image })).image : undefined;
+  };
+
+  const fitPodOf = async (containerId: string): Promise<void> => {
+    const pod = watch.podOf(containerId);
+    if (pod) await cgroups.limit(pod.metadata, fittedLimits(podCgroupOf(cgroups, pod.metadata)));
+  };
+
+  return {
     async createContainer({ pod_sandbox_id, config, sandbox_config }) {
-      const status = await statusOf(pod_sandbox_id);
+      const { status } = await queries.podSandboxStatus({ pod_sandbox_id });
       if (status.state !== 'SANDBOX_READY') {
         throw new OperatingError('SANDBOX_NOT_READY', `the sandbox ${pod_sandbox_id} is not ready`);
       }
       mkdirSync(dirname(join(sandbox_config.log_directory, config.log_path)), { recursive: true });
       const place = { sandbox: sandbox_config, seccompDirectory, userFrom: await imageForUser(config) };
       const id = await pins.createWith(config.mounts, async (mounts) => {
-        await fillVolumes(options.endpoint, { ...config, mounts });
+        await fillVolumes(endpoint, { ...config, mounts });
         const request = {
           pod_sandbox_id,
           config: containerConfigToWire({ ...config, mounts }, place),
@@ -142,7 +175,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
         return (await failed(runtime.CreateContainer(request), 'INVALID_CONTAINER')).container_id;
       });
       watch.created(id, status);
-      if (config.stop_signal !== undefined) await checkStopSignal(id, config.stop_signal);
+      if (config.stop_signal !== undefined) await checkStopSignal(context, id, config.stop_signal);
       return { container_id: id };
     },
     async startContainer({ container_id: id }) {
@@ -172,10 +205,32 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       watch.reached(container_id, 'DELETED');
       await pins.release(container_id);
     },
-    async listContainers({ filter }) {
-      const answer = await failed(runtime.ListContainers({ filter: containerFilterToWire(filter) }), 'RUNTIME_FAILED');
-      return { containers: answer.containers.map((item) => containerFromWire(item)) };
-    },
+  };
+}
+
+/** Older runtimes ignore the field and use the image's stop signal. */
+async function checkStopSignal(
+  { client: { runtime }, watch, tell }: Context,
+  id: string,
+  wanted: string,
+): Promise<void> {
+  const { status } = await failed(
+    runtime.ContainerStatus({ container_id: id }),
+    'RUNTIME_FAILED',
+    'CONTAINER_NOT_FOUND',
+  );
+  const pod = watch.podOf(id)?.metadata;
+  if (!pod || !status || status.stop_signal !== 0) return;
+  const message = `this version of containerd does not support the stop signal ${wanted}: the image's own signal is used`;
+  tell({ pod, type: 'Warning', reason: 'StopSignalNotSupported', message });
+}
+
+function createContainerAccess({
+  client: { runtime },
+  queries,
+  watch,
+}: Context): Pick<RuntimeService, 'containerStatus' | 'execSync'> {
+  return {
     async containerStatus({ container_id: id }) {
       const { status } = await failed(
         runtime.ContainerStatus({ container_id: id }),
@@ -183,7 +238,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
         'CONTAINER_NOT_FOUND',
       );
       const sandboxId =
-        watch.podOf(id)?.id ?? (await service.listContainers({ filter: { id } })).containers[0]?.pod_sandbox_id;
+        watch.podOf(id)?.id ?? (await queries.listContainers({ filter: { id } })).containers[0]?.pod_sandbox_id;
       if (!status || sandboxId === undefined) {
         throw new OperatingError('CONTAINER_NOT_FOUND', `the container ${id} is being removed`);
       }
@@ -196,24 +251,7 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
       });
       return unlessAborted(answer, signal);
     },
-    getContainerEvents: ({ signal }) => watch.events(signal),
   };
-  const watch = new ContainerWatch({ ...options, containers: service });
-
-  /** Older runtimes ignore the field and use the image's stop signal. */
-  const checkStopSignal = async (id: string, wanted: string): Promise<void> => {
-    const { status } = await failed(
-      runtime.ContainerStatus({ container_id: id }),
-      'RUNTIME_FAILED',
-      'CONTAINER_NOT_FOUND',
-    );
-    const pod = watch.podOf(id)?.metadata;
-    if (!pod || !status || status.stop_signal !== 0) return;
-    const message = `this version of containerd does not support the stop signal ${wanted}: the image's own signal is used`;
-    tell({ pod, type: 'Warning', reason: 'StopSignalNotSupported', message });
-  };
-
-  return { service, watch };
 }
 
 function execFailure(error: unknown): string {

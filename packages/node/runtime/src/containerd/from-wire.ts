@@ -34,7 +34,7 @@ export function sandboxFromWire(message: runtime.v1.PodSandbox.$Properties): Pod
 
 function describeSandbox(message: runtime.v1.PodSandbox | runtime.v1.PodSandboxStatus): PodSandbox {
   const { id, metadata, state, created_at, labels, annotations } = message;
-  const { name = '', uid = '', namespace = '', attempt = 0 } = metadata ?? {};
+  const { name, uid, namespace, attempt } = metadata ?? {};
   return {
     id,
     metadata: { name: name ?? '', uid: uid ?? '', namespace: namespace ?? '', attempt: attempt ?? 0 },

@@ -2,7 +2,7 @@
  * A container's `root` directory, where its process starts and finds its volumes. There is no mount namespace, so a
  * mount at `/app` is the symlink `root/app`, and a working directory below it is resolved from there.
  */
-import { existsSync, mkdirSync, statSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { OperatingError, codeOf, messageOf } from '@flotilla/base';
 import type { ContainerConfig, Mount } from '@flotilla/cri';
@@ -32,14 +32,13 @@ export function prepareWorkingDirectory(root: string, config: ContainerConfig): 
   const directory = resolveWorkingDirectory(root, config);
   try {
     mkdirSync(directory, { recursive: true });
-    if (statSync(directory).isDirectory()) return directory;
+    return directory;
   } catch (error) {
     const reason = codeOf(error) ?? messageOf(error);
     throw new OperatingError('INVALID_CONTAINER', `the working directory ${directory} cannot be created: ${reason}`, {
       cause: error,
     });
   }
-  throw new OperatingError('INVALID_CONTAINER', `the working directory ${directory} is a file`);
 }
 
 export function resolveWorkingDirectory(root: string, { working_dir: workingDir, mounts }: ContainerConfig): string {

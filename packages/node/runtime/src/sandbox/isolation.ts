@@ -60,22 +60,47 @@ export interface IsolationOptions {
 }
 
 export function sandboxIsolation(options: IsolationOptions): Isolation {
-  const { namespaces, links, nodeAddresses, images, podMaxPids, timeCgroup, tell } = options;
+  const { images, tell } = options;
   const { hasOtherUsers } = options.users;
   /** Sandboxes that were already warned that only one uid is mapped. */
   const warned = new Set<string>();
+  const pods = isolatePods(options);
+  return {
+    name: 'sandbox',
+    ...pods,
+    ...isolateContainers(options),
+    closePod(pod) {
+      warned.delete(pod.id);
+      return pods.closePod(pod);
+    },
+    async prepare({ config: asked, directory, pod }) {
+      const config = await prepareImageVolumes(asked, directory, images);
+      for (const mount of config.mounts.filter(cannotFollow)) tell(notSharedNotice(pod.config.metadata, mount));
+      const image = await images.prepare(config, directory);
+      if (image && !hasOtherUsers && userOf(image.config).uid === 0 && !warned.has(pod.id)) {
+        warned.add(pod.id);
+        tell(oneUserNotice(pod.config.metadata, config.metadata.name));
+      }
+      const { uid, groups } = userOf(image?.config ?? config);
+      if (hasOtherUsers) options.users.checkIds([uid, ...groups]);
+      if (image) keepImage(directory, image);
+      if (image || config.command.length > 0) return image?.config ?? config;
+      throw new OperatingError(
+        'INVALID_CONTAINER',
+        'the image "none" has no entrypoint, so the container needs a "command" that is installed on the machine',
+      );
+    },
+  };
+}
+
+type PodIsolation = Pick<Isolation, 'epoch' | 'openPod' | 'holdPod' | 'closePod' | 'sweepPod'>;
+
+/** Creates and removes the cgroup and the namespaces that the containers of a pod share. */
+function isolatePods({ namespaces, links, nodeAddresses, podMaxPids, timeCgroup }: IsolationOptions): PodIsolation {
   const { pid, startTime, bootId } = namespaces.identity;
   const epoch = `${bootId}/${pid}/${startTime}`;
   const podCgroup = (id: string) => childCgroup(namespaces.cgroup, id);
-  /** Path of the PID namespace that a container shares with others of its pod. */
-  const sharedPidsOf = ({ pod, target }: ContainerContext): string | undefined => {
-    if (hasHostPid(pod.config)) return undefined;
-    const first = target && initOfNamespace(target);
-    if (first !== undefined) return `/proc/${first}/ns/pid`;
-    return sharesProcesses(pod.config) ? podProcesses(namespaces, pod.id) : undefined;
-  };
   return {
-    name: 'sandbox',
     epoch,
     async openPod(id, config) {
       const endings: EndStep[] = [];
@@ -100,7 +125,6 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       if (ownAddress) links.hold(address);
     },
     async closePod({ id, address, ownAddress, epoch: openedIn, config }) {
-      warned.delete(id);
       await timeCgroup('destroy', () => removeCgroup(podCgroup(id)));
       if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(namespaces, id);
       if (ownAddress) await links.remove({ id, address, hasNamespace: openedIn === epoch });
@@ -111,23 +135,21 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       if (hasPodIpc(namespaces, id)) await closePodIpc(namespaces, id);
       if (existsSync(podNetwork(namespaces, id))) await links.discard(id);
     },
-    async prepare({ config: asked, directory, pod }) {
-      const config = await prepareImageVolumes(asked, directory, images);
-      for (const mount of config.mounts.filter(cannotFollow)) tell(notSharedNotice(pod.config.metadata, mount));
-      const image = await images.prepare(config, directory);
-      if (image && !hasOtherUsers && userOf(image.config).uid === 0 && !warned.has(pod.id)) {
-        warned.add(pod.id);
-        tell(oneUserNotice(pod.config.metadata, config.metadata.name));
-      }
-      const { uid, groups } = userOf(image?.config ?? config);
-      if (hasOtherUsers) options.users.checkIds([uid, ...groups]);
-      if (image) keepImage(directory, image);
-      if (image || config.command.length > 0) return image?.config ?? config;
-      throw new OperatingError(
-        'INVALID_CONTAINER',
-        'the image "none" has no entrypoint, so the container needs a "command" that is installed on the machine',
-      );
-    },
+  };
+}
+
+/** Starts, enters and signals the containers. */
+function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof PodIsolation | 'name' | 'prepare'> {
+  const { namespaces } = options;
+  const { hasOtherUsers } = options.users;
+  /** Path of the PID namespace that a container shares with others of its pod. */
+  const sharedPidsOf = ({ pod, target }: ContainerContext): string | undefined => {
+    if (hasHostPid(pod.config)) return undefined;
+    const first = target && initOfNamespace(target);
+    if (first !== undefined) return `/proc/${first}/ns/pid`;
+    return sharesProcesses(pod.config) ? podProcesses(namespaces, pod.id) : undefined;
+  };
+  return {
     firstProgram(context, cgroup) {
       const network = context.pod.ownAddress ? podNetwork(namespaces, context.pod.id) : namespaces.network;
       const ipc = sharesIpc(context.pod.config) ? [enterPodIpc(namespaces, context.pod.id)] : [];
@@ -153,7 +175,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
     },
     resized: writeCgroupFiles,
     cgroupOf: ({ id, sandboxId }) =>
-      namespaces.cgroup.length > 0 ? containerCgroup(podCgroup(sandboxId), id) : undefined,
+      namespaces.cgroup.length > 0 ? containerCgroup(childCgroup(namespaces.cgroup, sandboxId), id) : undefined,
     initOf,
     signal(leader, signal, pod) {
       // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other

@@ -19,10 +19,9 @@ const shownControllers = ['cpu', 'cpuacct', 'cpuset', 'memory', 'pids'];
 const unlimitedBytes = '9223372036854771712';
 
 /** @param own the controllers for which the container has a cgroup of its own */
-export function mountCgroups(context: ContainerContext, own: readonly string[]): Step[] {
+export function mountCgroups(context: ContainerContext, own: readonly string[], hierarchies = v1Hierarchies()): Step[] {
   const options = `ro,${kernelOptions}`;
-  const hierarchies = v1Hierarchies();
-  writeCgroupFiles(context);
+  writeCgroupFiles(context, hierarchies);
   const cover = (name: string): Step => [
     'mount_bind',
     realpathSync(directoryOf(context, name)),
@@ -49,9 +48,8 @@ export function mountCgroups(context: ContainerContext, own: readonly string[]):
 }
 
 /** Writes the plain files, at the container's start and when it is resized. */
-export function writeCgroupFiles(context: ContainerContext): void {
+export function writeCgroupFiles(context: ContainerContext, hierarchies = v1Hierarchies()): void {
   const { v1, v2 } = limitFiles(context.config.linux?.resources ?? {});
-  const hierarchies = v1Hierarchies();
   if (hierarchies.length === 0) writeFiles(directoryOf(context, ''), Object.entries(v2));
   for (const name of hierarchies) {
     const files = Object.entries(v1).filter(([file]) => name.split(',').some((one) => file.startsWith(`${one}.`)));
@@ -87,9 +85,8 @@ function limitFiles(resources: LinuxContainerResources) {
 }
 
 /** Names such as `memory` and `cpu,cpuacct`. Empty on a host with cgroup v2. */
-function v1Hierarchies(): readonly string[] {
-  const lines = readFileSync('/proc/self/cgroup', 'utf8').split('\n');
-  const names = lines.map((line) => line.split(':')[1] ?? '');
+export function v1Hierarchies(memberships = readFileSync('/proc/self/cgroup', 'utf8')): readonly string[] {
+  const names = memberships.split('\n').map((line) => line.split(':')[1] ?? '');
   return names.filter((name) => name.split(',').some((controller) => shownControllers.includes(controller)));
 }
 
