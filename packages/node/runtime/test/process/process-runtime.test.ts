@@ -17,8 +17,8 @@ import {
   sandboxConfig,
   until,
   type RuntimeBench,
-} from './support/runtime-bench.ts';
-import { whereAllowed } from './support/sandbox-bench.ts';
+} from '../support/runtime-bench.ts';
+import { whereAllowed } from '../support/sandbox-bench.ts';
 
 const sh = (program: string): readonly string[] => ['/bin/sh', '-c', program];
 
@@ -264,7 +264,7 @@ t.test(
 
 /** The ids of the containers that a runtime in a process of its own had started when it was killed. */
 async function startAndKill(args: readonly string[]): Promise<Record<'runs' | 'ends' | 'unrecorded', string>> {
-  const program = fileURLToPath(new URL('./support/runtime-process.js', import.meta.url));
+  const program = fileURLToPath(new URL('../support/runtime-process.js', import.meta.url));
   const kubelet = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
   const [chunk] = (await once(kubelet.stdout, 'data')) as [Buffer];
   kubelet.kill('SIGKILL');

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { runcVersionWarning } from '../dist/containerd/runc-version.js';
+import { runcVersionWarning } from '../../dist/containerd/runc-version.js';
 
 void t.test('a runc that lacks the fixes of the mount races gets a warning', async (t) => {
   const warningFor = (version: string) => runcVersionWarning(`runc version ${version}\nspec: 1.2.0\n`);

@@ -10,7 +10,7 @@ import {
   processRuns,
   sandboxConfig,
   until,
-} from './support/runtime-bench.ts';
+} from '../support/runtime-bench.ts';
 
 /** A process runtime with one pod. Its container can wait for `open()` with the shell function `gate`. */
 async function openPod(t: Test) {

@@ -1,9 +1,9 @@
 import { isFullSize } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/test/support/compliance';
-import { openInheritableFiles } from './support/leaked-descriptors.ts';
-import { isRoot, plainUser, runAgain } from './support/other-users.ts';
-import { openBench } from './support/runtime-bench.ts';
+import { openInheritableFiles } from '../support/leaked-descriptors.ts';
+import { isRoot, plainUser, runAgain } from '../support/other-users.ts';
+import { openBench } from '../support/runtime-bench.ts';
 
 /** A killed process frees its memory before it closes its sockets. With this much, a stop that returns too early is noticed. */
 const greeter = (port: number): string =>
