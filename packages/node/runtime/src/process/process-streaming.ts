@@ -3,7 +3,7 @@ import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
 import { type Clock, type Timer, markHandled } from '@flotilla/base';
 import type { ConnectedProgram, StreamingService } from '@flotilla/cri';
-import { sendSignal } from '@flotilla/linux';
+import { descendantsOf, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
 import type { ContainerProcess } from './container-process.ts';
 import type { ProcessContainers } from './process-containers.ts';
@@ -105,9 +105,14 @@ function connectCommand(
       command.stdout.destroy();
       command.stderr.destroy();
       // When a terminal closes, its programs get SIGHUP. Programs without a terminal continue.
-      if (tty && child.pid !== undefined) sendSignal(-child.pid, 'SIGHUP');
+      if (tty && child.pid !== undefined) hangUp(child.pid);
     },
   };
+}
+
+/** util-linux's `script` blocks SIGHUP, so its child, which leads the terminal's session, gets the signal too. */
+function hangUp(pid: number): void {
+  for (const leader of [pid, ...descendantsOf(pid).slice(0, 1)]) sendSignal(-leader, 'SIGHUP');
 }
 
 /** Resolves with the exit code once all output is delivered. A command may leave children that keep its output open. */
