@@ -8,13 +8,13 @@ import { messageOf } from '@flotilla/base';
 import { type CriClient, failed, unlessGone } from './cri-client.ts';
 
 /** Has a file `NETWORK-SANDBOX-INTERFACE` for each attachment. containerd has no setting for it. */
-const cniResults = '/var/lib/cni/results';
+const cniResultsDirectory = '/var/lib/cni/results';
 
 /**
  * Stops a sandbox and tears down its network. One that does not exist counts as stopped.
  * @throws OperatingError `SANDBOX_STOP_FAILED` or `RUNTIME_UNAVAILABLE`
  */
-export async function stopSandbox({ runtime }: CriClient, id: string): Promise<void> {
+export async function stopSandbox({ runtime }: CriClient, id: string, cniResults = cniResultsDirectory): Promise<void> {
   const stop = (): Promise<void> =>
     failed(unlessGone(runtime.StopPodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
   try {

@@ -1,0 +1,144 @@
+/** Exec, attach and port forwarding, against a server that speaks the SPDY protocols of Kubernetes. */
+import { once } from 'node:events';
+import { type IncomingMessage, createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import t, { type Test } from 'tap';
+import { type SpdyStream, spdySession } from '@flotilla/cri';
+import { startCriServer } from '../support/cri-server.ts';
+import { collect } from '../support/fixtures.ts';
+import { until } from '../support/runtime-bench.ts';
+
+const container = { container_id: 'c1' };
+
+async function openStreaming(t: Test) {
+  const server = await startCriServer(t);
+  const { streaming } = await server.open();
+  const sessions: { request: IncomingMessage; items: SpdyStream[]; ended: Promise<void> }[] = [];
+  const http = createServer().on('upgrade', (request: IncomingMessage, socket: Duplex) => {
+    t.teardown(() => void socket.destroy());
+    if (request.url !== '/token') return void socket.write('HTTP/1.1 404 Not Found\r\nContent-Length: 9\r\n\r\n');
+    socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n\r\n');
+    sessions.push({ request, ...collect(spdySession(socket).streams) });
+  });
+  await once(http.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void http.close());
+  const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}/token`;
+  Object.assign(server.answers, { Exec: () => ({ url }), Attach: () => ({ url }), PortForward: () => ({ url }) });
+  /** The server's side of the last connection, once the client has opened `count` streams. */
+  const accepted = async (count: number) => {
+    const { request, items, ended } = await until(() => sessions.at(-1)?.items.length === count && sessions.at(-1));
+    const types = items.map(({ headers }) => headers.get('streamtype'));
+    const stream = (type: string) => items[types.indexOf(type)] as SpdyStream;
+    return { request, types, stream, closed: ended };
+  };
+  return { ...server, streaming, url, accepted };
+}
+
+t.test('a command has its three streams, and the connection closes when all output has been read', async (t) => {
+  const { streaming, accepted, requests } = await openStreaming(t);
+  const command = await streaming.exec({ ...container, cmd: ['cat', '-'], tty: false, stdin: true });
+  t.strictSame(requests('Exec'), [{ ...container, cmd: ['cat', '-'], stdin: true, stdout: true, stderr: true }]);
+  const { request, types, stream, closed } = await accepted(4);
+  t.match(request, {
+    method: 'POST',
+    headers: { upgrade: /^SPDY\/3\.1$/, 'x-stream-protocol-version': /^v4\.channel\.k8s\.io$/ },
+  });
+  t.strictSame(types, ['error', 'stdin', 'stdout', 'stderr']);
+  command.resize({ width: 80, height: 24 });
+  command.stdin?.end('in');
+  t.equal(await text(stream('stdin')), 'in');
+  stream('error').end();
+  t.equal(await command.ended, 0);
+  stream('stdout').end('out');
+  t.equal(await text(command.stdout), 'out', 'output may come after the exit code');
+  await new Promise((resolve) => void setTimeout(resolve, 5));
+  stream('stderr').end('err');
+  t.equal(command.stderr && (await text(command.stderr)), 'err');
+  await closed;
+});
+
+t.test('a terminal has one output and a size, and leaving closes the connection', async (t) => {
+  const { streaming, accepted, requests } = await openStreaming(t);
+  const command = await streaming.exec({ ...container, cmd: ['top'], tty: true, stdin: false });
+  t.strictSame(requests('Exec'), [{ ...container, cmd: ['top'], tty: true, stdout: true }]);
+  const { types, stream, closed } = await accepted(3);
+  t.strictSame([types, command.stdin, command.stderr], [['error', 'stdout', 'resize'], undefined, undefined]);
+  command.resize({ width: 80, height: 24 });
+  t.equal(String((await once(stream('resize'), 'data'))[0]), '{"Width":80,"Height":24}\n');
+  command.leave();
+  await closed;
+});
+
+t.test('the status on the error stream gives the exit code, or why the command did not run', async (t) => {
+  const { streaming, accepted } = await openStreaming(t);
+  const failure = { status: 'Failure', message: 'no such program' };
+  const causes = [null, { reason: 'Other', message: '9' }, { reason: 'ExitCode', message: '42' }];
+  const cases = [
+    [{ status: 'Success' }, 0],
+    [{ ...failure, reason: 'NonZeroExitCode', details: { causes } }, 42],
+    [failure, undefined],
+    [{ ...failure, details: { causes: causes.slice(0, 2) } }, undefined],
+  ] as const;
+  for (const [status, code] of cases) {
+    const command = await streaming.exec({ ...container, cmd: ['x'], tty: false, stdin: false });
+    (await accepted(3)).stream('error').end(JSON.stringify(status));
+    if (code === undefined) await t.rejects(command.ended, { code: 'EXEC_FAILED', message: /^no such program$/ });
+    else t.equal(await command.ended, code);
+  }
+});
+
+t.test('an attach uses a terminal if the container was created with one', async (t) => {
+  const { streaming, accepted, requests, answers } = await openStreaming(t);
+  answers.ListContainers = () => ({ containers: [{ pod_sandbox_id: 'p1' }] });
+  const cases = [
+    [{ 'flotilla.terminal': 'true' }, { tty: true }, 'resize'],
+    [{}, { stderr: true }, 'stderr'],
+  ] as const;
+  for (const [annotations, flags, last] of cases) {
+    answers.ContainerStatus = () => ({ status: { annotations } });
+    await streaming.attach({ ...container, stdin: true });
+    t.strictSame(requests('Attach').at(-1), { ...container, stdin: true, stdout: true, ...flags });
+    const { types, request } = await accepted(4);
+    t.strictSame(
+      [types, request.headers['x-stream-protocol-version']],
+      [['error', 'stdin', 'stdout', last], 'v4.channel.k8s.io'],
+    );
+  }
+  t.strictSame(requests('ContainerStatus').at(-1), container);
+});
+
+t.test('a forwarded port carries data both ways, and its connection closes with it', async (t) => {
+  const { streaming, accepted, requests } = await openStreaming(t);
+  const socket = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 8080 });
+  t.strictSame(requests('PortForward'), [{ pod_sandbox_id: 'p1', port: [8080] }]);
+  const { request, stream, closed } = await accepted(2);
+  t.equal(request.headers['x-stream-protocol-version'], 'portforward.k8s.io');
+  for (const streamtype of ['error', 'data'])
+    t.strictSame(Object.fromEntries(stream(streamtype).headers), { port: '8080', requestid: '0', streamtype });
+  await once(stream('error').resume().end(), 'end');
+  socket.end('ping');
+  stream('data').pipe(stream('data'));
+  t.equal(await text(socket), 'ping');
+  await closed;
+});
+
+t.test("a port that nobody listens on fails with containerd's reason, unless that is endless", async (t) => {
+  const { streaming, accepted } = await openStreaming(t);
+  const refused = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 1 });
+  (await accepted(2)).stream('error').end('connection refused');
+  await t.rejects(text(refused), { code: 'DIAL_FAILED', message: /^connection refused$/ });
+  const flooded = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 1 });
+  (await accepted(2)).stream('error').write(Buffer.alloc(5 << 20));
+  await once(flooded, 'close');
+});
+
+t.test('a URL that containerd no longer serves fails the call', async (t) => {
+  const { streaming, answers, url } = await openStreaming(t);
+  answers.Exec = () => ({ url: `${url}-expired` });
+  await t.rejects(streaming.exec({ ...container, cmd: ['x'], tty: false, stdin: false }), {
+    code: 'EXEC_FAILED',
+    message: 'containerd refused the connection with 404',
+  });
+});

@@ -1,0 +1,121 @@
+/** Small fixtures that the unit tests of all three runtimes share. */
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import type { Test } from 'tap';
+import type { LogFields, Logger } from '@flotilla/base';
+import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
+import { type Cgroup, removeTree } from '@flotilla/linux';
+import type { SandboxRecord } from '../../dist/process/container-record.js';
+import { sandboxConfig } from './runtime-bench.ts';
+
+export const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
+
+/** Returns a directory with these files, by relative path. It is removed after the test's other teardowns. */
+export function directoryWith(t: Test, files: Readonly<Record<string, string>> = {}): string {
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'flotilla-unit-')));
+  t.teardown(() => removeTree(directory));
+  writeFiles(directory, files);
+  return directory;
+}
+
+/** A path that ends with a slash becomes a directory. */
+export function writeFiles(directory: string, files: Readonly<Record<string, string>>): void {
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, `${name}x`)), { recursive: true });
+    if (!name.endsWith('/')) writeFileSync(join(directory, name), text);
+  }
+}
+
+/** Returns the files that lie directly in a directory, with their texts. */
+export function readFiles(directory: string): Record<string, string> {
+  const files = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile());
+  return Object.fromEntries(files.map(({ name }) => [name, readFileSync(join(directory, name), 'utf8')]));
+}
+
+export const emptyFiles = (...names: readonly string[]) => Object.fromEntries(names.map((name) => [name, '']));
+
+export const permissions = (path: string): string => (statSync(path).mode & 0o7777).toString(8);
+
+/** A plain directory that stands for a cgroup: the files that exist in it are its control files. */
+export function plainCgroup(path: string, version: 1 | 2 = 2, controllers = ['cpu', 'memory', 'pids']): Cgroup {
+  return [{ version, controllers, mountPoint: path, path }];
+}
+
+export type LogLine = readonly [level: string, message: string, fields?: LogFields];
+
+export function recordingLogger(): { readonly logger: Logger; readonly lines: LogLine[] } {
+  const lines: LogLine[] = [];
+  const at =
+    (level: string) =>
+    (...line: [message: string, fields?: LogFields]): void =>
+      void lines.push([level, ...line]);
+  const logger: Logger = {
+    debug: at('debug'),
+    info: at('info'),
+    warn: at('warn'),
+    error: at('error'),
+    child: () => logger,
+  };
+  return { logger, lines };
+}
+
+/** Collects the items of an iterable in the background. */
+export function collect<T>(iterable: AsyncIterable<T>): { readonly items: T[]; readonly ended: Promise<void> } {
+  const items: T[] = [];
+  const read = async (): Promise<void> => {
+    for await (const item of iterable) items.push(item);
+  };
+  return { items, ended: read() };
+}
+
+/** Containers and a manual clock do not keep a process alive. */
+export function keepAlive(t: Test): void {
+  const timer = setInterval(() => undefined, 1 << 30);
+  t.teardown(() => clearInterval(timer));
+}
+
+/** Lists what the descriptors of a process refer to, such as `pipe:[123]`. */
+export function openDescriptors(pid: number | 'self' = 'self'): readonly string[] {
+  return readdirSync(`/proc/${pid}/fd`).flatMap((fd) => {
+    try {
+      return readlinkSync(`/proc/${pid}/fd/${fd}`);
+    } catch {
+      // The descriptor was closed after the listing.
+      return [];
+    }
+  });
+}
+
+export type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
+
+export const secured = (context: SecurityContext): Partial<ContainerConfig> => ({
+  linux: { security_context: context },
+});
+
+export const runAs = (uid: number, gid: number): SecurityContext => ({
+  run_as_user: { value: uid },
+  run_as_group: { value: gid },
+});
+
+export function podConfig(more: Partial<PodSandboxConfig> = {}): PodSandboxConfig {
+  return { ...sandboxConfig({ logDirectory: '/logs' }), ...more };
+}
+
+export const withNamespaces = (options: NonNullable<SecurityContext['namespace_options']>) => ({
+  linux: { security_context: { namespace_options: options } },
+});
+
+export function podRecord(config: Partial<PodSandboxConfig> = {}, more: Partial<SandboxRecord> = {}): SandboxRecord {
+  const record = { id: 'p1', createdAtMs: 1000, address: '10.244.1.2', ownAddress: true, epoch: 'epoch' };
+  return { ...record, state: 'ready', config: podConfig(config), ...more };
+}
