@@ -1,0 +1,291 @@
+/** What the runtime finds by reading /proc: usage, exceeded limits, and programs that listen on all addresses. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
+import type { ContainerConfig } from '@flotilla/cri';
+import { identifyChild, openMemoryDirectory } from '@flotilla/linux';
+import { openProcessRuntime } from '@flotilla/runtime';
+import type { ContainerProcess } from '../../dist/process/container-process.js';
+import type { ContainerExit } from '../../dist/process/container-record.js';
+import type { Isolation } from '../../dist/process/isolation.js';
+import { pollLimits } from '../../dist/process/polled-limits.js';
+import { processNotices } from '../../dist/process/process-notices.js';
+import { processStats } from '../../dist/process/process-stats.js';
+import { machine, openContainers } from '../support/containers-bench.ts';
+import { collect, directoryWith, onLinux, podConfig, podRecord, recordingLogger } from '../support/fixtures.ts';
+import { containerConfig, createContainer, openBench, until } from '../support/runtime-bench.ts';
+
+const mebibyte = 1 << 20;
+const limited = (mebibytes: number) => ({ linux: { resources: { memory_limit_in_bytes: mebibytes * mebibyte } } });
+
+/** Polls the limits of real processes, and records the kills instead of making them. */
+function openLimits(t: Test, podMaxPids = Infinity, isolation: Isolation = machine) {
+  const [clock, { logger, lines }] = [createManualClock(), recordingLogger()];
+  const limits = pollLimits({ isolation, podMaxPids, clock, logger });
+  t.teardown(() => limits.close());
+  const kills: Record<string, ContainerExit> = {};
+  return {
+    clock,
+    lines,
+    limits,
+    kills,
+    async watch(
+      name: string,
+      script: string,
+      more: Partial<ContainerConfig> & { pod?: string; controllers?: string[] } = {},
+    ) {
+      const child = spawn('sh', ['-c', `${script}\necho; read -r line`], { detached: true });
+      t.teardown(() => void process.kill(-(child.pid ?? NaN), 'SIGKILL'));
+      await once(child.stdout, 'data');
+      const record = {
+        config: containerConfig([], more),
+        phase: { state: 'running', process: identifyChild(child.pid ?? 0) },
+      };
+      const kill = (exit: ContainerExit): void => {
+        kills[name] = exit;
+        record.phase.state = 'exited';
+      };
+      const container = {
+        record,
+        pod: podRecord({}, { id: more.pod ?? name }),
+        cgroupControllers: more.controllers ?? [],
+        kill,
+      };
+      limits.watch(container as unknown as ContainerProcess);
+      return record;
+    },
+    async poll(): Promise<readonly string[]> {
+      await clock.advance(1000);
+      await until(() => clock.pending > 0);
+      return Object.keys(kills);
+    },
+  };
+}
+
+t.test(
+  'the largest container of a pod with too many processes is killed, unless the kernel keeps the limit',
+  onLinux,
+  async (t) => {
+    const { watch, poll, kills } = openLimits(t, 4);
+    const sleepers = (count: number): string => 'sleep 3600 & '.repeat(count);
+    await watch('small', sleepers(1), { pod: 'over' });
+    await watch('large', sleepers(2), { pod: 'over' });
+    await watch('at the limit', sleepers(3));
+    await watch('in a cgroup', sleepers(4), { controllers: ['pids'] });
+    await poll();
+    t.strictSame(kills, {
+      large: {
+        exitCode: 137,
+        reason: 'Error',
+        message: 'The pod had 5 processes and threads; its limit is 4 (--pod-max-pids)',
+      },
+    });
+  },
+);
+
+t.test('a container is killed for memory that it has mapped, or holds in a deleted file', onLinux, async (t) => {
+  const { watch, poll, kills } = openLimits(t);
+  const shared = mkdtempSync('/dev/shm/test-');
+  t.teardown(() => rmSync(shared, { recursive: true }));
+  const hog = `x=$(head -c ${5 * mebibyte} /dev/zero | tr '\\0' x)`;
+  const hidden = (name: string): string =>
+    `exec 3> ${shared}/${name}; rm ${shared}/${name}; head -c ${12 * mebibyte} /dev/zero >&3`;
+  await watch('hog', hog, limited(4));
+  await watch('within its limit', hog, limited(64));
+  await watch('without a limit', hog, { linux: {} });
+  await watch('in a cgroup', hog, { ...limited(4), controllers: ['memory'] });
+  await watch('shares its pages', 'sleep 3600 & '.repeat(12), limited(10));
+  await watch('hidden', hidden('a'), limited(8));
+  await watch('hidden within its limit', hidden('b'), limited(16));
+  t.strictSame(await poll(), ['hog', 'hidden']);
+  t.match(kills['hidden'], {
+    exitCode: 137,
+    reason: 'OOMKilled',
+    message: /^The container used 1[23] MiB of memory; its limit is 8 MiB$/,
+  });
+});
+
+t.test(
+  "files in a pod's memory volume count, as far as the limits of its other containers do not cover them",
+  onLinux,
+  async (t) => {
+    const { watch, poll } = openLimits(t);
+    const volume = openMemoryDirectory(directoryWith(t))?.path() ?? '';
+    t.teardown(() => rmSync(volume, { recursive: true }));
+    const mounting = (source: string, readonly = false) => ({
+      ...limited(8),
+      mounts: [{ container_path: '/data', host_path: source, readonly }],
+    });
+    await watch('writer', '', mounting(volume));
+    await watch('reader', '', mounting(volume, true));
+    await watch('on disk', '', mounting(directoryWith(t, { file: 'x'.repeat(12 * mebibyte) })));
+    await watch('covered', '', { ...mounting(volume), pod: 'two' });
+    await watch('sidecar', '', { ...limited(8), pod: 'two' });
+    t.strictSame(await poll(), []);
+    writeFileSync(join(volume, 'file'), Buffer.alloc(12 * mebibyte));
+    // Other programs may free shared memory meanwhile, which hides the growth for at most a minute.
+    let killed: readonly string[] = [];
+    for (let polls = 0; polls < 60 && killed.length === 0; polls++) killed = await poll();
+    t.strictSame(killed, ['writer']);
+  },
+);
+
+t.test('one timer polls while containers run, and goes on after a failure', onLinux, async (t) => {
+  const initOf = (): never => {
+    throw new Error('no /proc');
+  };
+  const { watch, poll, clock, lines, limits } = openLimits(t, Infinity, { ...machine, initOf });
+  const records = [await watch('a', '', limited(8)), await watch('b', '')];
+  t.equal(clock.pending, 1);
+  await poll();
+  t.strictSame(lines, [['warn', 'failed to check resource limits', { reason: 'no /proc' }]]);
+  for (const { phase } of records) phase.state = 'exited';
+  await clock.advance(1000);
+  t.equal(clock.pending, 0);
+  await watch('c', '');
+  t.equal(clock.pending, 1);
+  limits.close();
+  t.equal(clock.pending, 0);
+});
+
+t.test(
+  'the usage of a container is the sum over its processes, and its kept layer counts as its files',
+  onLinux,
+  async (t) => {
+    const { containers, start, create, clock, config } = await openContainers(t);
+    const stats = processStats(containers, { clock, podsHaveNetworks: false });
+    const { pod_sandbox_id: other } = await containers.runPodSandbox({ config });
+    const keptLayer = directoryWith(t, { file: 'x'.repeat(mebibyte) });
+    const marks = { labels: { app: 'web' }, annotations: { a: '1' } };
+    const [a, b, waiting] = [
+      await start('sleep 3600 & exec sleep 3600', marks),
+      await start('exec sleep 3600', { kept_layer: keptLayer }, other),
+      await create(''),
+    ];
+    const list = async (filter = {}) => (await stats.listContainerStats({ filter })).stats;
+    const first = await until(async () =>
+      (await list({ id: a })).find(({ process_count: count }) => count.value === 3),
+    );
+    t.strictSame(
+      [first.attributes, first.cpu.timestamp, first.interfaces],
+      [{ id: a, metadata: { name: 'main', attempt: 0 }, ...marks }, 1_000_000_000n, undefined],
+    );
+    t.ok(first.memory.rss_bytes.value > 0 && first.memory.rss_bytes.value === first.memory.working_set_bytes.value);
+    const cases = [
+      [{}, [a, b]],
+      [{ id: b }, [b]],
+      [{ pod_sandbox_id: other }, [b]],
+      [{ label_selector: marks.labels }, [a]],
+    ] as const;
+    for (const [filter, ids] of cases)
+      t.strictSame((await list(filter)).map(({ attributes }) => attributes.id).sort(), ids.toSorted());
+    t.strictSame(
+      [a, waiting, 'unknown'].map((id) => stats.processesOf({ container_id: id }).length),
+      [3, 0, 0],
+    );
+    const sizes = await Promise.all([a, b, 'unknown'].map((id) => stats.writableLayer({ container_id: id })));
+    t.strictSame(
+      sizes.map(({ bytes }) => Math.floor(bytes / mebibyte)),
+      [0, 1, 0],
+    );
+  },
+);
+
+const listen =
+  'exec perl -MIO::Socket::INET -e \'$| = 1; $s = IO::Socket::INET->new(Listen => 1); print $s->sockport, "\\n"; sleep\'';
+
+t.test('a listener on all addresses and a CPU limit are each reported once', onLinux, async (t) => {
+  let ownAddress = true;
+  const bench = await openContainers(t, { openPod: async () => ({ address: '127.0.0.1', ownAddress }) });
+  const { containers, start, config } = bench;
+  const [clock, stop] = [createManualClock(), new AbortController()];
+  const read = (portsAreShared: boolean, limitsCpu: boolean) =>
+    collect(processNotices(containers, { clock, signal: stop.signal, portsAreShared, limitsCpu }));
+  const [all, none] = [read(true, false), read(false, true)];
+  const late = await start(`read -r line; ${listen}`, { stdin: true, log_path: 'late.log', linux: {} });
+  ownAddress = false;
+  const onNode = await start(
+    listen,
+    { log_path: 'node.log' },
+    (await containers.runPodSandbox({ config })).pod_sandbox_id,
+  );
+  await bench.logged(onNode);
+  // The checks come at 5, 10, 20 and 40 s.
+  await clock.advance(20_000);
+  containers.find(late).stdio.write()?.end('\n');
+  const [port] = await bench.logged(late);
+  await clock.advance(15_000);
+  t.strictSame(all.items, []);
+  await clock.advance(5000);
+  const warning = { pod: config.metadata, type: 'Warning' };
+  const message = `container main listens on port ${port} of all addresses of the machine: no other pod can use that port; let it listen on the address in $POD_IP`;
+  t.strictSame(all.items.splice(0), [{ ...warning, reason: 'ListensOnAllAddresses', message }]);
+
+  const quota = { linux: { resources: { cpu_quota: 50_000 } } };
+  await start('exec sleep 3600', quota);
+  await bench.logged(await start(listen, { ...quota, log_path: 'new.log' }));
+  await clock.advance(5000);
+  t.strictSame(
+    all.items.map(({ reason }) => reason),
+    ['ListensOnAllAddresses', 'CPULimitNotEnforced'],
+    'a new container is checked at once',
+  );
+  t.match(all.items[1], {
+    ...warning,
+    message: /^CPU limits are not enforced on this node: .*Delegate=yes"; memory limits are checked/,
+  });
+  await clock.advance(20_000);
+  stop.abort();
+  await Promise.all([all.ended, none.ended]);
+  t.strictSame([all.items.length, none.items], [2, []]);
+});
+
+t.test(
+  'the process runtime tells the kubelet what it is, and frees its directory if it fails to open',
+  onLinux,
+  async (t) => {
+    const bench = openBench();
+    t.teardown(() => bench.close());
+    const { node, runtime } = bench;
+    t.hasStrict(node, { podsHaveOwnPorts: false, plainProcesses: { user: process.getuid?.() } });
+    t.strictSame([node.hasProgram?.('anything'), node.images], [true, undefined]);
+    const { pod_sandbox_id: pod } = await runtime.runPodSandbox({
+      config: podConfig({ log_directory: bench.logDirectory }),
+    });
+    const id = await createContainer(
+      runtime,
+      pod,
+      containerConfig(['sh', '-c', listen], { linux: { resources: { cpu_quota: 1000 } } }),
+    );
+    await runtime.startContainer({ container_id: id });
+    const reasons = await until(async () => {
+      const stop = new AbortController();
+      const { items, ended } = collect(node.notices({ signal: stop.signal }));
+      stop.abort();
+      await ended;
+      return items.length === 2 && items.map(({ reason }) => reason);
+    });
+    t.strictSame(reasons, ['ListensOnAllAddresses', 'CPULimitNotEnforced']);
+    t.equal((await node.stats.listContainerStats({})).stats[0]?.interfaces, undefined);
+
+    const directory = directoryWith(t);
+    const options = {
+      directory,
+      owner: { clusterId: 'test', nodeName: 'a' },
+      podCidr: undefined,
+      hostAddress: '192.0.2.1',
+      clock: systemClock,
+      logger: silentLogger,
+    };
+    await openProcessRuntime({ ...options, endsWhenKilled: true }).close();
+    t.throws(() => openProcessRuntime({ ...options, owner: { clusterId: 'test', nodeName: 'b' } }), {
+      code: 'DATA_DIR_FOREIGN',
+    });
+    rmSync(join(directory, 'containers'), { recursive: true });
+    writeFileSync(join(directory, 'containers'), '');
+    for (let times = 0; times < 2; times++) t.throws(() => openProcessRuntime(options), { code: 'EEXIST' });
+  },
+);
