@@ -151,7 +151,7 @@ t.test("a stop, a failed start and an event of containerd's each cause a relist 
   const causes: Record<string, (node: NodeRuntime, announce: () => void) => unknown> = {
     container: (node) => node.containers.stopContainer({ ...container, timeout: 0 }),
     pod: (node) => node.containers.stopPodSandbox(pod),
-    start: (node) => t.rejects(node.containers.startContainer(container)),
+    start: (node) => t.rejects(node.containers.startContainer(container), { code: 'CONTAINER_START_FAILED' }),
     event: (_node, announce) => announce(),
   };
   for (const [name, cause] of Object.entries(causes)) {
@@ -162,8 +162,8 @@ t.test("a stop, a failed start and an event of containerd's each cause a relist 
     const node = await server.open();
     await server.clock.advance(10);
     await cause(node, () => events.push({ topic: '/tasks/oom' }));
-    await until(() => server.requests('ListContainers').length === 3);
-    t.pass(name);
+    await until(() => server.requests('ListContainers').length > 2);
+    t.equal(server.requests('ListContainers').length, 3, name);
   }
 });
 
@@ -211,7 +211,9 @@ t.test("the operations on a pod's cgroup are counted in the kubelet's metrics", 
   server.answers.ListPodSandbox = () => ({ items: [{ id: 'p1', metadata: podMetadata }] });
   await node.containers.stopPodSandbox(pod);
   server.answers.RunPodSandbox = refusal('UNKNOWN', 'no network');
-  await t.rejects(node.containers.runPodSandbox({ config: podConfig({ log_directory: server.directory }) }));
+  await t.rejects(node.containers.runPodSandbox({ config: podConfig({ log_directory: server.directory }) }), {
+    code: 'SANDBOX_FAILED',
+  });
   t.strictSame((await metrics.text()).match(/_count.*/g), [
     '_count{operation_type="update"} 3',
     '_count{operation_type="destroy"} 2',

@@ -163,7 +163,7 @@ t.test('further Service CIDRs are delivered locally, unless they overlap the add
   await update(['10.96.0.0/16', 'fd00:96::/112', 'nonsense', ...overlapping]);
   await update(['10.244.0.9/24', '10.244.0.0/24', '10.244.3.0/24', '::af4:100/120']);
   isFailing = true;
-  await t.rejects(update([]));
+  await t.rejects(update([]), { message: 'ip failed' });
   isFailing = false;
   for (let times = 0; times < 2; times++) await update(['10.244.3.0/24', '::af4:100/120']);
   await serviceRangeRoutes({ run } as OwnedNamespaces, ipv4Only)(['fd00:97::/112', '10.97.0.0/16']);

@@ -1,11 +1,10 @@
 /** What the process runtime decides before it starts a process: addresses, directories, variables, users and records. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, readlinkSync, renameSync, statSync, writeFileSync } from 'node:fs';
-import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
-import { openMemoryDirectory } from '@flotilla/linux';
+import { openMemoryDirectory, userName } from '@flotilla/linux';
 import { openAddressPool, parseCidr } from '../../dist/process/address-pool.js';
 import { prepareRoot, prepareWorkingDirectory } from '../../dist/process/container-directory.js';
 import { type ContainerRecord, openContainerStore, openSandboxStore } from '../../dist/process/container-record.js';
@@ -109,7 +108,7 @@ t.test("a container has the node's locale and PATH, and its pod may override all
   const own = {
     HOME: '/c1',
     CONTAINER_ROOT: '/c1',
-    USER: userInfo().username,
+    USER: userName(),
     HOSTNAME: 'web',
     FLOTILLA_CONTAINER: 'r/c1',
   };
@@ -163,10 +162,13 @@ t.test(
     writeFiles(volume, { text: '' });
     const problems = { missing: 'executable file not found', [join(volume, 'text')]: 'permission denied' };
     for (const [program, problem] of Object.entries(problems))
-      t.throws(() => machine.firstProgram(contextFor(t, [program]), undefined), {
-        code: 'INVALID_CONTAINER',
-        message: `"${program}": ${problem}`,
-      });
+      t.throws(
+        () => machine.firstProgram(contextFor(t, [program], { envs: [{ key: 'PATH', value: volume }] }), undefined),
+        {
+          code: 'INVALID_CONTAINER',
+          message: `"${program}": ${problem}`,
+        },
+      );
   },
 );
 

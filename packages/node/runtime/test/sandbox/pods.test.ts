@@ -1,11 +1,13 @@
 /** A few real pods and build steps, for the parts of the sandbox that only the kernel can confirm. */
+import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, readdirSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
-import { silentLogger, systemClock } from '@flotilla/base';
+import { type Clock, silentLogger, systemClock } from '@flotilla/base';
 import type { ContainerConfig, NodeRuntime, PodSandboxConfig } from '@flotilla/cri';
-import { isRootOfMachine } from '@flotilla/linux';
+import { isRootOfMachine, isRunning, missingPackages, toolEnvironment } from '@flotilla/linux';
 import type { RunStep } from '@flotilla/oci/build';
 import {
   createStepRunner,
@@ -17,6 +19,7 @@ import {
   openStandaloneSandbox,
   readSetting,
   remedyFor,
+  tryClusterNamespaces,
   trySandbox,
 } from '@flotilla/runtime';
 import {
@@ -81,7 +84,8 @@ t.test('a dual-stack node runs pods, and reaches their ports from inside', where
       ipv6: { podCidr: 'fd00:1::/64', nodeAddress: 'fd00::1' },
       ...more,
     });
-  await t.rejects(open({ ipv6: { podCidr: 'none', nodeAddress: '' } }));
+  const broken = { ...namespaces, run: () => Promise.reject(new Error('no network')) };
+  await t.rejects(open({ namespaces: broken }), { message: 'no network' }, 'a failure frees the directory');
   const node = await open();
   t.teardown(() => node.close());
   await t.rejects(open(), { code: 'DATA_DIR_IN_USE' });
@@ -200,6 +204,52 @@ t.test("a standalone kubelet's pods outlive it, unless its options change", wher
   const message =
     '--runtime=sandbox: a trial pod did not start: the sandbox does not support riscv64; use an x64 or arm64 machine';
   await t.rejects(openStandaloneSandbox(options), { code: 'SANDBOX_UNAVAILABLE', message });
+});
+
+/** Asks the machine itself, because every other test of the sandbox is skipped if the trial fails. */
+function allowsNamespaces(): boolean {
+  const namespaces = ['--user', '--map-root-user', '--net', '--mount', '--pid', '--fork', '--mount-proc'];
+  const { status } = spawnSync('unshare', [...namespaces, 'ip', 'link', 'add', 'type', 'veth'], {
+    env: toolEnvironment(),
+  });
+  return status === 0 && missingPackages().length === 0 && ['x64', 'arm64'].includes(process.arch);
+}
+
+t.test(
+  'the trial pod starts where the machine allows it, and leaves nothing',
+  { skip: !allowsNamespaces() && 'needs user namespaces' },
+  async (t) => {
+    const directory = directoryWith(t);
+    const before = tmpdir();
+    t.teardown(() => void (process.env['TMPDIR'] = before));
+    process.env['TMPDIR'] = directory;
+    t.strictSame([await trySandbox(), readdirSync(directory)], [{ works: true }, []]);
+    process.env['TMPDIR'] = join(directory, 'missing');
+    t.match(await trySandbox(), { works: false, reason: /^ENOENT/, remedy: remedyFor(readSetting) });
+    const untried = await tryClusterNamespaces({ startsPod: false });
+    t.ok(untried.works && isRunning(untried.namespaces.identity));
+    if (untried.works) await untried.namespaces.close();
+  },
+);
+
+t.test('without a cgroup, files in /dev/shm and System V segments count as memory', whereAllowed, async (t) => {
+  keepAlive(t);
+  const options = optionsIn(directoryWith(t));
+  const namespaces = await openClusterNamespaces({ cgroupParent: [] });
+  t.teardown(() => namespaces.close());
+  const clock: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(ms === 1000 ? 50 : ms, ...rest) };
+  const node = await openSandboxRuntime({ ...options, namespaces, clock });
+  t.teardown(() => node.close());
+  const segment = 'perl -e \'$id = shmget 0, 12 << 20, 0600; shmwrite $id, "x" x 4096, $_ << 12, 4096 for 0 .. 3071\'';
+  const script = `head -c ${12 << 20} /dev/zero > /dev/shm/file; ${segment}; exec sleep 3600`;
+  const container = await (
+    await startPod(node)
+  ).start(script, { linux: { resources: { memory_limit_in_bytes: 22 << 20 } } });
+  const ended = await until(async () => {
+    const { status } = await node.containers.containerStatus(container);
+    return status.state === 'CONTAINER_EXITED' && status;
+  });
+  t.match(ended, { reason: 'OOMKilled', message: /^The container used [23]\d MiB of memory; its limit is 22 MiB$/ });
 });
 
 t.test('a failed trial names its reason, and the sysctls that forbid user namespaces', async (t) => {
