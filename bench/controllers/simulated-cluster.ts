@@ -14,7 +14,11 @@ export interface SimulatedCluster {
 
 export async function startSimulatedCluster(
   scope: Teardown,
-  { nodeCount, managers = 1, env = {} }: { readonly nodeCount: number; readonly managers?: number; readonly env?: NodeJS.ProcessEnv },
+  {
+    nodeCount,
+    managers = 1,
+    env = {},
+  }: { readonly nodeCount: number; readonly managers?: number; readonly env?: NodeJS.ProcessEnv },
 ): Promise<SimulatedCluster> {
   // The times are the defaults of Kubernetes, which the heartbeats of simulated nodes are made for.
   const times = { monitorGraceSeconds: 50, electionTtlSeconds: 15 };

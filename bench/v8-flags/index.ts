@@ -22,7 +22,13 @@ const experiments: Readonly<Record<string, { readonly workload: Workload; readon
   },
   kubelet: {
     workload: kubeletBurst,
-    flags: ['optimize-for-size', 'semi-space-growth', 'soft-trigger', 'invocation-count|interrupt-budget', 'turbo-inlining'],
+    flags: [
+      'optimize-for-size',
+      'semi-space-growth',
+      'soft-trigger',
+      'invocation-count|interrupt-budget',
+      'turbo-inlining',
+    ],
   },
 };
 
@@ -45,7 +51,8 @@ export const benchmark: Benchmark = {
         for (const [index, flag] of chosen.entries()) {
           const sides = { flotilla: withAll, 'without the flag': without[index] ?? [] };
           for (const side of ['flotilla', 'without the flag'] as const)
-            for (const { name, unit, value } of sides[side]) samples.add({ name: `${title}, ${flag}: ${name}`, side, unit }, value);
+            for (const { name, unit, value } of sides[side])
+              samples.add({ name: `${title}, ${flag}: ${name}`, side, unit }, value);
         }
         say(`${title}: run ${run + 1}`);
       }

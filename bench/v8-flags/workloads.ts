@@ -58,7 +58,11 @@ export function puts({ count, valueBytes }: { readonly count: number; readonly v
   };
 }
 
-async function rollOut(scope: Teardown, api: ApiClient, objects: readonly ReturnType<typeof deploymentOf>[]): Promise<void> {
+async function rollOut(
+  scope: Teardown,
+  api: ApiClient,
+  objects: readonly ReturnType<typeof deploymentOf>[],
+): Promise<void> {
   const ready = followReadyPods(scope, api, [deployments]);
   await callAll(objects, (object) => api.resource(deployments).create(object));
   const podCount = sum(objects.map(({ spec }) => spec.replicas ?? 1));
@@ -68,9 +72,11 @@ async function rollOut(scope: Teardown, api: ApiClient, objects: readonly Return
 /** Rolls 200 Deployments of 15 pods out on 100 simulated nodes, and measures the four processes of the control plane. */
 export const controlPlaneRollout: Workload = async (scope, env) => {
   const { cluster, api } = await startSimulatedCluster(scope, { nodeCount: 100, env });
-  const pids = cluster.running().processes.flatMap(({ component, pid }) =>
-    ['brain', 'apiserver', 'scheduler', 'controllers'].includes(component) ? (pid ?? []) : [],
-  );
+  const pids = cluster
+    .running()
+    .processes.flatMap(({ component, pid }) =>
+      ['brain', 'apiserver', 'scheduler', 'controllers'].includes(component) ? (pid ?? []) : [],
+    );
   const objects = numbered('load', 200).map((name) => deploymentOf({ namespace: 'default', name }, 15));
   return measureCost(pids, () => rollOut(scope, api, objects));
 };
