@@ -4,8 +4,8 @@
  */
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
+import { writeFiles } from '@flotilla/oci/test/support/build-files';
 import { openBuildah } from '#build/buildah.js';
-import { writeFiles } from '#build/projects.js';
 import { startCluster } from '#e2e/support/cluster.js';
 import { untilReady } from '#e2e/support/objects.js';
 import { withScope } from '#e2e/support/scope.js';
