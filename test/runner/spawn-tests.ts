@@ -19,7 +19,17 @@ export type Command = readonly [program: string, ...args: string[]];
  */
 const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS', 'NODE_COMPILE_CACHE'].flatMap((name) => ['-u', name]);
 
-/** The tests of these packages mostly compute, and Node 24 does that faster. All others run on the installed Node, with these packages inside. */
+/** The costliest tests of whole clusters. A young cluster needs a quarter less CPU time on Node 24 than on Node 20, which lacks Maglev. */
+const costlyClusters = [
+  /^test\/(chaos\/cluster|swap)\//,
+  /^test\/e2e\/(compose|machines|workloads)\//,
+  /^test\/e2e\/(process-cluster|sandbox-cluster|networking\/dual-stack|multicluster\/fleet)\./,
+  /^test\/e2e\/failover\/(chaos|apiserver-killed|leaders-killed)\./,
+  /^test\/e2e\/lifecycle\/(second-day|killed-up|graceful-stop|user-service)\./,
+  /^test\/e2e\/security\/(hostile-pods|tenants)\./,
+];
+
+/** The tests of these packages mostly compute, and Node 24 does that faster. Most others run on the installed Node, with these packages inside. */
 function nodeFor(source: string): string {
   const computes = /^packages\/[\w-]+\/(api|apiserver|brain|cel|controllers|raft|scheduler|simulator|store)\//.test(
     source,
@@ -27,7 +37,8 @@ function nodeFor(source: string): string {
   const node24 = join(root, '.node/24/bin/node');
   // Its patterns take three times as long there.
   const isSlower = source.includes('hostile-custom-objects');
-  return computes && !isSlower && existsSync(node24) ? node24 : process.execPath;
+  const isFaster = (computes && !isSlower) || costlyClusters.some((pattern) => pattern.test(source));
+  return isFaster && existsSync(node24) ? node24 : process.execPath;
 }
 
 /** Returns the path of the compiled test in the repository. */

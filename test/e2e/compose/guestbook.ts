@@ -1,4 +1,5 @@
 /** `examples/compose`, unchanged, over stand-ins for the official images that are made of this machine's programs. */
+import { execFileSync } from 'node:child_process';
 import { readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -41,7 +42,8 @@ async function standIn(name: string, entries: readonly LayerEntry[], config: obj
 
 function standIns(): Promise<RawImage[]> {
   const postgres = postgresEntries('pg_isready');
-  const node = realpathSync(process.execPath);
+  // The Node that runs the test may have no npm beside it.
+  const node = realpathSync(execFileSync('which', ['node'], { encoding: 'utf8' }).trim());
   const redis = join(programPath('redis'), 'bin/redis-server');
   const data = '/var/lib/postgresql/data';
   return Promise.all([

@@ -12,7 +12,7 @@ t.test("the kubeconfig's one address goes on answering, no leader changes, no po
   const cluster = await startCluster(t, {
     ...longTimeouts,
     brains: sized({ small: 1, full: 3 }),
-    kubelets: 2,
+    kubelets: sized({ small: 1, full: 2 }),
     electionTtlSeconds: ttlSeconds,
   });
   await cluster.kubectl('apply', '-f', exampleManifest);

@@ -12,8 +12,11 @@ const kills = sized({ small: 4, full: 200 });
 
 t.test(`over ${kills} kills at random moments exactly N pods are created for N replicas`, async (t) => {
   const randomness = seededRandomness(seed);
-  const brains = sized({ small: 1, full: 3 });
-  const cluster = await startCluster(t, { ...longTimeouts, brains, electionTtlSeconds: 2, runtime: 'process' });
+  const size = sized({
+    small: { brains: 1, apiServers: 1, kubelets: 1 },
+    full: { brains: 3, apiServers: 2, kubelets: 3 },
+  });
+  const cluster = await startCluster(t, { ...longTimeouts, ...size, electionTtlSeconds: 2, runtime: 'process' });
   const history = await watchPods(t, cluster);
   let replicas = 3;
   await kubectlOutput(

@@ -37,13 +37,6 @@ async function killUp(cluster: Cluster): Promise<void> {
   await until('it is gone', () => !isAlive(pid));
 }
 
-t.test('pods end with the `flotilla up` that was killed', { skip }, async (t) => {
-  const cluster = await startCluster(t, smallCluster);
-  const pid = await startPod(cluster);
-  await killUp(cluster);
-  await until('the pod has ended', () => !isAlive(pid));
-});
-
 /** The damage that a power loss does to a file that was not synced. */
 type Damage = (text: string) => string;
 
@@ -56,19 +49,20 @@ function ofEarlierBoot(pid: number): Damage {
     JSON.stringify(JSON.parse(text), (key, value: unknown) => reused[key] ?? value).replaceAll(bootId, 'earlier-boot');
 }
 
-t.test(
-  'after a power loss the next `flotilla up` starts the pods anew',
-  { skip: skip || (process.platform !== 'linux' && 'needs Linux') },
-  async (t) => {
-    const stranger = spawn('sleep', ['3600'], unprivilegedUser(flotillaCommand));
-    t.teardown(() => void stranger.kill());
-    const cluster = await startCluster(t, smallCluster);
-    const { state } = cluster;
-    let pid = await startPod(cluster);
+t.test('pods end with the `flotilla up` that was killed', { skip }, async (t) => {
+  const stranger = spawn('sleep', ['3600'], unprivilegedUser(flotillaCommand));
+  t.teardown(() => void stranger.kill());
+  const cluster = await startCluster(t, smallCluster);
+  const { state } = cluster;
+  let pid = await startPod(cluster);
+  await killUp(cluster);
+  await until('the pod has ended', () => !isAlive(pid));
+
+  const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
+  await t.test('after a power loss the next `flotilla up` starts the pods anew', onLinux, async (t) => {
     for (const damage of sampled([() => '', ofEarlierBoot(stranger.pid ?? 0)], 2)) {
-      const supervisor = cluster.running().pid;
-      process.kill(supervisor, 'SIGKILL');
-      await until('no process is left', () => !isAlive(supervisor) && !isAlive(pid));
+      if (isAlive(pid)) await killUp(cluster);
+      await until('the pod has ended', () => !isAlive(pid));
       const records = readdirSync(join(state, 'nodes'), { recursive: true, encoding: 'utf8' }).filter((name) =>
         name.endsWith('.json'),
       );
@@ -90,8 +84,8 @@ t.test(
         'a process with a number of the earlier boot runs on',
       );
     }
-  },
-);
+  });
+});
 
 t.test(
   'pods that are to be kept run on, and the next `flotilla up` has them',

@@ -1,4 +1,5 @@
 /** A dual-stack cluster of an ordinary user: whatever leads to a pod does so by IPv4 and by IPv6. */
+import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import type { EndpointSlice, Node, Service } from '@flotilla/api';
 import { trySandbox } from '@flotilla/runtime';
@@ -18,6 +19,7 @@ t.test('a dual-stack cluster', { skip }, async (t) => {
   const cluster = await startCluster(t, {
     ...small,
     ...longTimeouts,
+    processes: sized({ small: 'one', full: 'separate' }),
     runtime: 'sandbox',
     kubelets: 2,
     dualStack: true,

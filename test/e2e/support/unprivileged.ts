@@ -16,7 +16,7 @@ const nobody = 65_534;
 export function unprivilegedUser(command: string, uid = nobody): RunAs {
   if (process.getuid?.() !== 0) return {};
   const user = { uid, gid: uid };
-  const tried = spawnSync(process.execPath, [command, 'version'], { ...user, stdio: 'ignore' });
+  const tried = spawnSync(process.execPath, ['--check', command], { ...user, stdio: 'ignore' });
   return tried.status === 0 ? user : {};
 }
 

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 /** Long enough that only a real failure reaches it, whatever else the machine does. */
 export const timeoutMs = 120_000;
 
-const maxBackOffMs = 600;
+const maxBackOffMs = 1_200;
 
 /**
  * Resolves when `condition` holds. What it throws ends the wait at once. A costly condition, such as one that runs kubectl, is polled

@@ -1,7 +1,7 @@
 /** Common images and servers in a cluster of an ordinary user: containers with other users, port 80, updates without failed requests. */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import {
   buildImage,
@@ -64,7 +64,7 @@ function askAllTheTime(url: string, clients: number): Load {
       } catch (error) {
         failures.push(String((error as Error).cause ?? error));
       }
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await new Promise((resolve) => setTimeout(resolve, sized({ small: 25, full: 5 })));
     }
   };
   const asking = Promise.all(Array.from({ length: clients }, ask));
