@@ -1,4 +1,4 @@
-/** Flotilla's own lint rules, an oxlint plugin. They reject checks that can't fail, and input without a limit. */
+/** Flotilla's own lint rules, an oxlint plugin. They reject checks that can't fail, scenarios that leave CI silently, and input without a limit. */
 
 const isString = (node) => node.type === 'TemplateLiteral' || typeof node.value === 'string';
 
@@ -83,6 +83,90 @@ function unboundedWebSockets(call) {
   return hasOption(call, 'maxPayload') && hasOption(call, 'autoPong') ? [] : [call];
 }
 
+/** True if `node` or a node below it is wanted. It does not look into nodes whose type matches `except`. */
+function contains(node, isWanted, except) {
+  if (Array.isArray(node)) return node.some((one) => contains(one, isWanted, except));
+  if (typeof node?.type !== 'string' || except?.test(node.type)) return false;
+  const below = Object.keys(node).filter((key) => key !== 'parent' && (key !== 'key' || node.computed));
+  return isWanted(node) || below.some((key) => contains(node[key], isWanted, except));
+}
+
+const calls = (node, pattern) => node.type === 'CallExpression' && pattern.test(lastName(node.callee));
+const startsScenario = (node) =>
+  calls(node, /^(test[A-Z]\w*|runAgain)$/) ||
+  (node.type === 'CallExpression' && ['test', 'spawn'].includes(assertionOf(node)));
+const asserts = (node) =>
+  node.type === 'CallExpression' && ![undefined, 'comment', 'teardown', 'plan'].includes(assertionOf(node));
+const printsSkip = (node) => calls(node, /^(plan|skip)$/) || (node.type === 'Property' && lastName(node) === 'skip');
+const leavesEarly = (node) =>
+  node.type === 'ContinueStatement' || (node.type === 'ReturnStatement' && node.argument === null);
+
+/** True for a value that says "nothing", or that can only choose between two pieces of code. */
+const isSwitch = (node) =>
+  typeof node.value === 'boolean' || node.type.includes('Function') || (node.elements ?? node.properties)?.length === 0;
+
+/** Finds the ways in which a scenario neither runs nor prints a skip. It follows values through the variables of a file by their names. */
+const hiddenScenarios = {
+  create(context) {
+    const report = (node, problem) =>
+      context.report({
+        node,
+        message: `${problem} A scenario runs or is a listed skip: use tap's skip option, with fullSizeOnly or sampledTests.`,
+      });
+    const bySize = new Set(['sized', 'sampled', 'fullSizeOnly', 'fullSizeOnlyUnless']);
+    const byProgram = new Set([
+      'missingTools',
+      'skipWithout',
+      'hostsMissing',
+      'controlPlaneMissing',
+      'postgresMissing',
+    ]);
+    // A table of scenarios may have sizes in its rows.
+    const uses = (node, names) =>
+      contains(node, ({ type, name }) => type === 'Identifier' && names.has(name), /Function|Object/);
+
+    function checkBranches(condition, branches) {
+      const hides = (isLeftOut) => contains(branches, isLeftOut) || contains(branches, leavesEarly, /Function/);
+      if (uses(condition, bySize) && hides((node) => startsScenario(node) || asserts(node)))
+        report(condition, 'The size decides here whether something is tested.');
+      else if (uses(condition, byProgram) && hides(startsScenario) && !contains(branches, printsSkip))
+        report(condition, 'Without the program, nothing says that a scenario did not run.');
+    }
+    function checkList(list, body) {
+      if (uses(list, bySize) && contains(body, startsScenario)) report(list, 'The size decides which scenarios exist.');
+    }
+
+    return {
+      Identifier(node) {
+        if (node.name === 'isFullSize') report(node, 'Tests do not ask for the size.');
+      },
+      MemberExpression(node) {
+        if (lastName(node.object) === 'env' && (node.property.name ?? node.property.value) === 'SIZE')
+          report(node, 'Tests do not ask for the size.');
+      },
+      VariableDeclarator({ id, init }) {
+        if (lastName(init) === 'env' && id.properties?.some((one) => lastName(one) === 'SIZE'))
+          report(id, 'Tests do not ask for the size.');
+        // The result of an awaited call, such as a cluster of a certain size, says nothing about the size.
+        if (id.type !== 'Identifier' || init?.type === 'AwaitExpression') return;
+        for (const names of [bySize, byProgram]) if (uses(init, names)) names.add(id.name);
+      },
+      CallExpression({ callee, arguments: given }) {
+        if (['map', 'flatMap', 'forEach'].includes(lastName(callee))) checkList(callee.object, given);
+        if (callee.name !== 'sized') return;
+        for (const { key, value } of given[0]?.properties ?? []) {
+          if (value && (isSwitch(value) || (key.name === 'small' && value.value === 0)))
+            report(value, 'This is a switch and not a size.');
+        }
+      },
+      IfStatement: ({ test, consequent, alternate }) => checkBranches(test, [consequent, alternate]),
+      ConditionalExpression: ({ test, consequent, alternate }) => checkBranches(test, [consequent, alternate]),
+      LogicalExpression: ({ left, right }) => checkBranches(left, right),
+      ForOfStatement: ({ right, body }) => checkList(right, body),
+    };
+  },
+};
+
 export default {
   meta: { name: 'flotilla' },
   rules: {
@@ -92,6 +176,7 @@ export default {
     ),
     'expected-error': callRule('Any error passes this. Name the expected one.', withoutExpectedError),
     'no-empty-pattern': callRule('This matches any string or array. Use /^$/ or t.strictSame.', emptyPatterns),
+    'no-hidden-scenario': hiddenScenarios,
     'finite-limit': infiniteLimits,
     'bounded-decompression': callRule(
       'Pass maxOutputLength. For a stream, disable this rule with a comment that says what bounds the output.',

@@ -10,7 +10,7 @@
 import { execFileSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join, relative, resolve } from 'node:path';
-import { isAllowedSkip } from './runner/allowed-skips.ts';
+import { findStaleEntries, findUnlistedSkips } from './runner/check-skips.ts';
 import { runQueue } from './runner/queue.ts';
 import { type FileResult, outputOf, resultLine, summary } from './runner/report.ts';
 import { type Outcome, runFile } from './runner/run-file.ts';
@@ -42,11 +42,12 @@ function timeoutSeconds(usual: UsualTimes): number {
   return given ? Number(given) || Infinity : usual.timeoutSeconds * slowdown.factor;
 }
 
-function withForbiddenSkips(file: string, outcome: Outcome): FileResult {
-  const forbidden = outcome.skips
-    .filter(({ reason }) => process.env['CI'] === 'true' && !isAllowedSkip(file, reason))
-    .map(({ test, reason }) => `skip "${reason}" is not in test/runner/allowed-skips.ts: ${test || 'the whole file'}`);
-  return { ...outcome, file, failures: [...outcome.failures, ...forbidden] };
+/** Under `CI=true` a file must skip exactly what the list says. */
+function withCheckedSkips(file: string, outcome: Outcome): FileResult {
+  if (process.env['CI'] !== 'true') return { ...outcome, file };
+  const { failures, skips } = outcome;
+  const stale = failures.length === 0 && SIZE === 'small' ? findStaleEntries(file, skips) : [];
+  return { ...outcome, file, failures: [...failures, ...findUnlistedSkips(file, skips), ...stale] };
 }
 
 console.log(`running ${files.length} files with ${settings}`);
@@ -67,7 +68,7 @@ await runQueue(jobs, { cores, maxJobs }, async ({ file, usual }) => {
   const outcome = await withStateHome(environment, (env) =>
     runFile(commandOf(file), { env, signal, echo, timeoutSeconds: () => timeoutSeconds(usual) }),
   );
-  const result = withForbiddenSkips(file, outcome);
+  const result = withCheckedSkips(file, outcome);
   results.push(result);
   process.stdout.write((echo ? '' : outputOf(result)) + resultLine(result, `${results.length}/${files.length}`));
   if (outcome.failures.length > 0) return;

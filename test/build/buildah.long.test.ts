@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampledTests } from '@flotilla/base/test/support/test-run';
 import {
   type ImageContent,
   buildImage,
@@ -44,8 +44,8 @@ t.test('beside buildah', { skip }, async (t) => {
   const buildah = openBuildah(join(builder.directory, 'buildah'));
   const base = `${(await openRegistry(t)).host}/base:1`;
   await copyImage(await buildImage(builder.directory, 'base', { layers: [baseEntries()] }), `docker://${base}`);
-  for (const { name, dockerfile, files, target, secret, ...project } of sampled(projects, 6)) {
-    await t.test(name, async (t) => {
+  for (const [{ name, dockerfile, files, target, secret, ...project }, sample] of sampledTests(projects, 6)) {
+    await t.test(name, sample, async (t) => {
       const context = builder.newContext({ ...files, Dockerfile: `ARG BASE\n${dockerfile}\n` });
       const args = { BASE: base, ...project.args };
       const ours = await builder.build(context, { args, target, secrets: { token: Buffer.from(secret ?? '') } });

@@ -5,7 +5,7 @@ import { readdirSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { hasOtherUsers, isRoot, plainUser, runAgain, userWithRange } from '@flotilla/runtime/test/support/other-users';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { writeFiles } from '@flotilla/oci/test/support/build-files';
@@ -119,12 +119,10 @@ COPY --from=first /private /copied`,
     t.equal(/WARNING: RUN has only one user id/.test(output), !hasOtherUsers);
   });
 
-  if (sized({ small: false, full: true })) {
-    await t.test('apt-get installs a package', { skip: missingTools('apt-get') }, async (t) => {
-      const { files } = await build(aptProject(), { network: 'none' });
-      t.equal(files.get('/opt/hello')?.kind, hasOtherUsers ? 'file 644 101:50' : 'file 644 0:0');
-    });
-  }
+  await t.test('apt-get installs a package', { skip: fullSizeOnly.skip || missingTools('apt-get') }, async (t) => {
+    const { files } = await build(aptProject(), { network: 'none' });
+    t.equal(files.get('/opt/hello')?.kind, hasOtherUsers ? 'file 644 101:50' : 'file 644 0:0');
+  });
 
   await t.test('a failure names the line, and an interruption ends the command', async (t) => {
     const run = (command: string, options = {}) =>
@@ -142,6 +140,9 @@ COPY --from=first /private /copied`,
   });
 });
 
-// In CI, `sandbox-cluster.long.test.ts` builds with subordinate ids.
-const others = sized({ small: [plainUser], full: [plainUser, userWithRange] });
-if (isRoot) for (const user of others) await runAgain(import.meta.url, user());
+if (isRoot) {
+  await runAgain(import.meta.url, plainUser());
+  // In CI, `sandbox-cluster.long.test.ts` builds with subordinate ids.
+  const user = userWithRange();
+  await runAgain(import.meta.url, { ...user, skip: fullSizeOnly.skip || user.skip });
+}

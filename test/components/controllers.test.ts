@@ -1,4 +1,4 @@
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampledTests } from '@flotilla/base/test/support/test-run';
 import {
   type Deployment,
   type KubeObject,
@@ -84,69 +84,73 @@ function createWatching(client: ApiClient, group: TaskGroup): (condition: () => 
     });
 }
 
-for (const transport of sampled(['rest', 'grpc'] as const, 2)) {
-  t.test(`${transport}: a deployment runs, rolls, survives its leader, and goes, on a real API server`, async (t) => {
-    const server = await startTestApiServer();
-    const admin = server.client('grpc');
-    const group = createTaskGroup();
-    const until = createWatching(admin, group);
-    const kubelet = startFakeKubelet(admin, group);
-    await admin.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, spec: {} });
-    const start = (identity: string) =>
-      startControllers({
-        client: server.client(transport, 'system:kube-controller-manager'),
-        identity,
-        // All of it runs in this process, and a start of the controllers may hold it up for seconds.
-        leaderElection: { ttlSeconds: 10 },
-      });
-    const first = await start('first');
-    const second = await start('second');
+for (const [transport, sample] of sampledTests(['rest', 'grpc'] as const, 2)) {
+  t.test(
+    `${transport}: a deployment runs, rolls, survives its leader, and goes, on a real API server`,
+    sample,
+    async (t) => {
+      const server = await startTestApiServer();
+      const admin = server.client('grpc');
+      const group = createTaskGroup();
+      const until = createWatching(admin, group);
+      const kubelet = startFakeKubelet(admin, group);
+      await admin.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, spec: {} });
+      const start = (identity: string) =>
+        startControllers({
+          client: server.client(transport, 'system:kube-controller-manager'),
+          identity,
+          // All of it runs in this process, and a start of the controllers may hold it up for seconds.
+          leaderElection: { ttlSeconds: 10 },
+        });
+      const first = await start('first');
+      const second = await start('second');
 
-    const metadata = { name: 'demo' };
-    await admin.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata, spec: {} });
-    const at = { namespace: 'demo', name: 'web' };
-    const ports = [{ port: 80, targetPort: 'http' }];
-    const service = { apiVersion: 'v1', kind: 'Service', metadata: at, spec: { selector: { app: 'web' }, ports } };
-    await admin.resource(services).create(service as Service);
-    await admin.resource(deployments).create({ ...webDeployment(4, 'web:1'), metadata: at });
-    const isComplete = async (image: string): Promise<boolean> => {
-      const { metadata: meta, spec, status } = await admin.resource(deployments).get(at);
-      const { replicas, updatedReplicas, availableReplicas, observedGeneration } = status ?? {};
-      const sameImage = spec.template.spec.containers[0]?.image === image;
-      return (
-        sameImage &&
-        observedGeneration === meta.generation &&
-        [replicas, updatedReplicas, availableReplicas].every((n) => n === 4)
+      const metadata = { name: 'demo' };
+      await admin.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata, spec: {} });
+      const at = { namespace: 'demo', name: 'web' };
+      const ports = [{ port: 80, targetPort: 'http' }];
+      const service = { apiVersion: 'v1', kind: 'Service', metadata: at, spec: { selector: { app: 'web' }, ports } };
+      await admin.resource(services).create(service as Service);
+      await admin.resource(deployments).create({ ...webDeployment(4, 'web:1'), metadata: at });
+      const isComplete = async (image: string): Promise<boolean> => {
+        const { metadata: meta, spec, status } = await admin.resource(deployments).get(at);
+        const { replicas, updatedReplicas, availableReplicas, observedGeneration } = status ?? {};
+        const sameImage = spec.template.spec.containers[0]?.image === image;
+        return (
+          sameImage &&
+          observedGeneration === meta.generation &&
+          [replicas, updatedReplicas, availableReplicas].every((n) => n === 4)
+        );
+      };
+      await until(() => isComplete('web:1'));
+      t.equal(kubelet.created.size, 4, 'exactly four pods were made');
+      const endpoints = async (): Promise<number> => {
+        const { items } = await admin.resource(endpointSlices).list({ namespace: 'demo' });
+        return items.flatMap((slice) => slice.endpoints.filter(({ conditions }) => conditions?.ready === true)).length;
+      };
+      await until(async () => (await endpoints()) === 4);
+
+      const leader = first.isLeader ? first : second;
+      await leader.close();
+      const containers = webDeployment(4, 'web:2').spec.template.spec.containers;
+      const body = { spec: { template: { spec: { containers } } } };
+      await admin.resource(deployments).patch(at, { type: 'application/strategic-merge-patch+json', body });
+      await until(() => isComplete('web:2'));
+      t.equal(kubelet.created.size, 8, 'and four more');
+      t.equal(
+        (await admin.resource(deployments).get(at)).metadata.annotations?.['deployment.kubernetes.io/revision'],
+        '2',
       );
-    };
-    await until(() => isComplete('web:1'));
-    t.equal(kubelet.created.size, 4, 'exactly four pods were made');
-    const endpoints = async (): Promise<number> => {
-      const { items } = await admin.resource(endpointSlices).list({ namespace: 'demo' });
-      return items.flatMap((slice) => slice.endpoints.filter(({ conditions }) => conditions?.ready === true)).length;
-    };
-    await until(async () => (await endpoints()) === 4);
 
-    const leader = first.isLeader ? first : second;
-    await leader.close();
-    const containers = webDeployment(4, 'web:2').spec.template.spec.containers;
-    const body = { spec: { template: { spec: { containers } } } };
-    await admin.resource(deployments).patch(at, { type: 'application/strategic-merge-patch+json', body });
-    await until(() => isComplete('web:2'));
-    t.equal(kubelet.created.size, 8, 'and four more');
-    t.equal(
-      (await admin.resource(deployments).get(at)).metadata.annotations?.['deployment.kubernetes.io/revision'],
-      '2',
-    );
-
-    await admin.resource(namespaces).delete({ name: 'demo' });
-    await until(
-      async () => !(await admin.resource(namespaces).list()).items.some((one) => one.metadata.name === 'demo'),
-    );
-    t.same((await admin.resource(pods).list()).items, []);
-    await first.close();
-    await second.close();
-    await group.close();
-    await server.stop();
-  });
+      await admin.resource(namespaces).delete({ name: 'demo' });
+      await until(
+        async () => !(await admin.resource(namespaces).list()).items.some((one) => one.metadata.name === 'demo'),
+      );
+      t.same((await admin.resource(pods).list()).items, []);
+      await first.close();
+      await second.close();
+      await group.close();
+      await server.stop();
+    },
+  );
 }

@@ -6,7 +6,7 @@ import { chmodSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 import { spawnTests } from '../runner/spawn-tests.ts';
@@ -31,9 +31,16 @@ const sources = [
 
 /** The small size keeps the files that lean most on the store: transactions and watches. */
 const core = /\/(writes|watch-resume)\.test\.ts$/u;
-const chosen = sized({ small: sources.filter((file) => core.test(file)), full: sources });
+const env = { ETCD_PATH: store };
 
 t.test('on our store', async (t) => {
-  t.ok(chosen.length >= sized({ small: 2, full: 21 }), `${chosen.length} files`);
-  await spawnTests(t, chosen, { env: { ETCD_PATH: store } });
+  const chosen = sources.filter((file) => core.test(file));
+  t.ok(chosen.length >= 2, `${chosen.length} files`);
+  await spawnTests(t, chosen, { env });
+});
+
+t.test('the other files, on our store', fullSizeOnly, async (t) => {
+  const others = sources.filter((file) => !core.test(file));
+  t.ok(others.length >= 19, `${others.length} files`);
+  await spawnTests(t, others, { env });
 });

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
-import { sampled, seed, sized } from '@flotilla/base/test/support/test-run';
+import { sampled, sampledTests, seed, sized } from '@flotilla/base/test/support/test-run';
 import { contentEndOf, damagesOf, filesUnder, shortKeysOf } from './damage.ts';
 import { type Image, type Past, makePast } from './image.ts';
 import { damagedMembersComeBack, rolledBackMembersAreStopped } from './rejoin.ts';
@@ -55,8 +55,8 @@ t.test('a member whose files were damaged starts without a loss, or refuses', as
   // Files in memory are as good, and thousands of syncs faster.
   const directory = mkdtempSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'flotilla-damaged-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  for (const image of sampled(past.images, 2)) {
-    await t.test(image.name, async (t) => {
+  for (const [image, sample] of sampledTests(past.images, 2)) {
+    await t.test(image.name, sample, async (t) => {
       const names = await filesUnder(image.directory);
       const segments = names.filter((name) => name.startsWith('log/'));
       t.ok(segments.length >= 2, `${segments.length} segments`);

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type StatsSummary, csiDrivers, csiNodes, events, pods } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { startControllers } from '@flotilla/controllers';
 import { type KubeletBench, openKubelet } from '@flotilla/kubelet/test/support/kubelet-bench';
 import { isBelow, machineMounts } from '@flotilla/linux';
@@ -193,8 +193,6 @@ void t.test('CSI volumes', { skip }, async (t) => {
     t.same(mounts(), []);
   });
 
-  if (!isFullSize) return;
-
   await t.test('a call that has timed out is undone', async (t) => {
     const heal = fail('NodePublishVolume', StatusCode.DEADLINE_EXCEEDED);
     const before = countOf('NodeUnpublishVolume');
@@ -221,10 +219,8 @@ void t.test('CSI volumes', { skip }, async (t) => {
   });
 });
 
-if (isFullSize) {
-  void t.test(
-    'the real kubelet makes the same calls',
-    { skip: hostsMissing() || skipWithout('kubernetes') },
-    compareWithRealKubelet,
-  );
-}
+void t.test(
+  'the real kubelet makes the same calls',
+  { skip: fullSizeOnly.skip || hostsMissing() || skipWithout('kubernetes') },
+  compareWithRealKubelet,
+);

@@ -1,5 +1,4 @@
 /** One cluster of the process runtime. Its subjects run concurrently, each in its own namespace. */
-import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testHandshakes } from './security/handshakes.ts';
 import { longTimeouts, smallCluster, startCluster } from './support/cluster.ts';
@@ -14,15 +13,13 @@ t.test('a cluster whose pods are processes', { skip: missingTools('kubectl', 'et
   const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, kubelets: 3 });
   const others = Promise.all([
     t.test('no server resumes a TLS session or renegotiates', (t) => testHandshakes(t, cluster)),
-    t.test('the HPA scales up under load', fullSizeOnly, async (t) =>
-      testAutoscaler(t, await cluster.createNamespace('autoscaler')),
-    ),
+    t.test('the HPA scales up under load', async (t) => testAutoscaler(t, await cluster.createNamespace('autoscaler'))),
     t.test('the add-on `capacity`', async (t) => testCapacity(t, await cluster.createNamespace('capacity'))),
     t.test('our verbs do as kubectl does', async (t) => testVerbs(t, await cluster.createNamespace('verbs'))),
     t.test('a DaemonSet runs on each node, and is rolled', async (t) =>
       testDaemonSet(t, await cluster.createNamespace('daemon-set')),
     ),
-    t.test('a CronJob creates Jobs on schedule, and one is created from it by hand', fullSizeOnly, async (t) =>
+    t.test('a CronJob creates Jobs on schedule, and one is created from it by hand', async (t) =>
       testCronJob(t, await cluster.createNamespace('cron-job')),
     ),
   ]);

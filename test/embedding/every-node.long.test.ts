@@ -2,8 +2,8 @@
 import { readdirSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { sized } from '@flotilla/base/test/support/test-run';
-import t from 'tap';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import t, { type Test } from 'tap';
 import { missingTools, nodeOf } from '../e2e/support/tools.ts';
 import { doorsWork, moduleSystems, runDoors } from './entry-points.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
@@ -17,8 +17,13 @@ const askKubelets =
 const releases = readdirSync(join(repository, '.node')).toSorted();
 t.ok(releases.length >= 4, `releases: ${releases.join(', ')}`);
 
-// `oldest-node.test.ts` starts a cluster on the oldest.
-for (const release of sized({ small: releases.slice(-1), full: releases })) {
+// In CI, `oldest-node.test.ts` starts a cluster on the oldest.
+await testRelease(t, releases.at(-1) ?? '');
+await t.test('the older releases of Node', fullSizeOnly, async (t) => {
+  for (const release of releases.slice(0, -1)) await testRelease(t, release);
+});
+
+async function testRelease(t: Test, release: string): Promise<void> {
   const node = nodeOf(release);
   await t.test(`programs start a store and a cluster on Node ${release}`, async (t) => {
     for (const system of moduleSystems) t.equal(await runDoors({ directory, system, node }), doorsWork, system);

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { copyFile, mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { fullSizeOnly, sampled } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sampledTests } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
@@ -78,8 +78,8 @@ t.test('the packed package', async (t) => {
     { module: 'nodenext', moduleResolution: 'nodenext' },
     { module: 'esnext', moduleResolution: 'bundler' },
   ];
-  for (const way of sampled(ways, 3)) {
-    await t.test(`has whole types for moduleResolution ${way.moduleResolution}`, async (t) => {
+  for (const [way, sample] of sampledTests(ways, 3)) {
+    await t.test(`has whole types for moduleResolution ${way.moduleResolution}`, sample, async (t) => {
       const project = join(directory, way.moduleResolution);
       await mkdir(project);
       for (const name of ['module.mts', 'common.cts']) await writeFile(join(project, name), program);

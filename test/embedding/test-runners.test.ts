@@ -1,8 +1,8 @@
 /** The examples of tests with a cluster, each in its own test runner. */
 import { cp, readFile, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
-import t from 'tap';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import t, { type Test } from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { programPath, skipWithout } from '../tools/programs.ts';
 import { installPackage, repository } from './installed-package.ts';
@@ -18,7 +18,7 @@ t.test('the examples of tests', { skip: skipWithout('test-runners') }, async (t)
   await symlink(join(runners, 'vitest'), join(directory, 'node_modules', 'vitest'));
   const example = (name: string): string => join('examples', 'testing', name);
   /** These runners print no TAP. Both exit with 1 if they find no test. */
-  const passes = async (name: string, args: readonly string[]): Promise<void> => {
+  const passes = async (t: Test, name: string, args: readonly string[]): Promise<void> => {
     const { code, stdout, stderr } = await runCommand(process.execPath, args, { cwd: directory });
     t.equal(code, 0, name, { stdout, stderr });
   };
@@ -27,18 +27,18 @@ t.test('the examples of tests', { skip: skipWithout('test-runners') }, async (t)
   const nodeTest = ['-u', 'NODE_OPTIONS', process.execPath, '--test', example('web.node.test.mjs')];
   await t.spawn('env', nodeTest, { cwd: directory }, 'node:test');
 
-  if (isFullSize) {
+  await t.test('the example for Vitest', fullSizeOnly, async (t) => {
     const vitest = [
       'run',
       `--testTimeout=${patienceMs}`,
       `--hookTimeout=${patienceMs}`,
       example('web.vitest.test.mjs'),
     ];
-    await passes('vitest', [join(runners, 'vitest', 'vitest.mjs'), ...vitest]);
-  }
+    await passes(t, 'vitest', [join(runners, 'vitest', 'vitest.mjs'), ...vitest]);
+  });
 
   const jest = ['--rootDir=.', `--testTimeout=${patienceMs}`, example('web.jest.test.cjs')];
-  await passes('jest', [join(runners, 'jest', 'bin', 'jest.js'), ...jest]);
+  await passes(t, 'jest', [join(runners, 'jest', 'bin', 'jest.js'), ...jest]);
 
   await t.test('the guide shows them as they are', async (t) => {
     const guide = await readFile(join(repository, 'docs', 'testing.md'), 'utf8');

@@ -14,7 +14,7 @@ import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
 import { planCluster, startAll } from '@flotilla/brain/test/support/cluster';
 import { floodsOfClients, sendFlood } from '@flotilla/wire/test/support/client-floods';
 import { type Fields, FrameType, putFields } from '@flotilla/wire/test/support/raw-client';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampledTests } from '@flotilla/base/test/support/test-run';
 import { createHttpProxy } from '../../packages/node/ingress/dist/proxy/http-proxy.js';
 import { listen } from '../../packages/node/ingress/dist/proxy/listeners.js';
 
@@ -121,9 +121,9 @@ for (const [name, start] of Object.entries(listeners)) {
     t.equal(await askHonestly(listener), 200);
     const before = retainedBytes();
     // The store has no engine of its own, so the small size sends it only a sample.
-    const floods = sampled(Object.entries(floodsOfClients), name.includes('store') ? 5 : 1);
-    for (const [title, flood] of floods) {
-      await t.test(title, async (t) => {
+    const floods = sampledTests(Object.entries(floodsOfClients), name.includes('store') ? 5 : 1);
+    for (const [[title, flood], sample] of floods) {
+      await t.test(title, sample, async (t) => {
         const socket = listener.connect();
         t.teardown(() => void socket.destroy());
         const { isDisconnected, frames } = await sendFlood(socket, flood, listener.request);

@@ -4,7 +4,7 @@
  */
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import {
   type Cluster,
@@ -116,18 +116,16 @@ async function walk(
 
 t.test('kubectl', { skip: missingTools('kubectl'), jobs: 2 }, async (t) => {
   const cluster = await startCluster(t, smallCluster);
-  const installed = kubectlBinaries();
-  const binaries = [
-    ...sized({ small: [], full: installed }).map((binary) => ({
-      name: basename(binary).replaceAll('.', '-'),
-      binary,
-      skip: false,
-    })),
-    { name: 'conda-forge', binary: kubernetesProgram('kubectl'), skip: skipWithout('kubernetes') },
-  ];
-  await Promise.all(
-    binaries.map(({ name, binary, skip }) =>
-      t.test(name, { skip, buffered: true }, (t) => walk(t, { cluster, name, binary })),
+  const options = { skip: skipWithout('kubernetes'), buffered: true };
+  await Promise.all([
+    t.test('conda-forge', options, (t) =>
+      walk(t, { cluster, name: 'conda-forge', binary: kubernetesProgram('kubectl') }),
     ),
-  );
+    t.test('the releases of kubectl on this machine', { ...fullSizeOnly, buffered: true }, async (t) => {
+      for (const binary of kubectlBinaries()) {
+        const name = basename(binary).replaceAll('.', '-');
+        await t.test(name, (t) => walk(t, { cluster, name, binary }));
+      }
+    }),
+  ]);
 });

@@ -1,4 +1,5 @@
 /** The runner’s output: a line per file, the output of failed files, and a summary that ends with `N passed, N failed`. */
+import { describeSkips } from './check-skips.ts';
 import type { Outcome } from './run-file.ts';
 
 export interface FileResult extends Outcome {
@@ -38,7 +39,7 @@ export function summary(
 ): string {
   const sum = (count: (result: FileResult) => number): number => results.reduce((sum, one) => sum + count(one), 0);
   const slowest = results.length > slowestShown ? results.toSorted((a, b) => b.wallSeconds - a.wallSeconds) : [];
-  const skips = results.flatMap(({ file, skips }) => skips.map(({ reason }) => `${file}: ${reason || 'no reason'}`));
+  const skips = results.flatMap(({ file, skips }) => describeSkips(skips).map((line) => `${file}: ${line}`));
   const failed = results.filter(({ failures }) => failures.length > 0);
   const cpuSeconds = sum((result) => result.cpuSeconds);
   return [

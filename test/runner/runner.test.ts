@@ -5,7 +5,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { until } from '@flotilla/brain/test/support/cluster';
 import t from 'tap';
 import { skipsWithoutBuild, toolsNeededBy } from '../tools/programs.ts';
-import { allowedSkips, isAllowedSkip } from './allowed-skips.ts';
+import { allowedSkips, sampledFiles } from './allowed-skips.ts';
+import { findStaleEntries, findUnlistedSkips, pathEndsWith } from './check-skips.ts';
 import { type Job, nextJob, runQueue } from './queue.ts';
 import { type Outcome, runFile } from './run-file.ts';
 import { allTestFiles, root, selectFiles, sizeAndSeed } from './suites.ts';
@@ -132,20 +133,54 @@ t.test('a skip fails a run under CI=true only, and tests get the size and the se
       env: { PATH: process.env['PATH'], ...env },
       encoding: 'utf8',
     });
-  t.match(run({}), { status: 0, stdout: /size 20, seed 1\n[^]*skipping.ts: no sandbox\n[^]*\n1 passed, 0 failed\n$/ });
+  t.match(run({}), {
+    status: 0,
+    stdout: /size 20, seed 1\n[^]*skipping.ts: outer > inner # no sandbox\n[^]*\n1 passed, 0 failed\n$/,
+  });
   t.match(run({ CI: 'true', SIZE: 'full', SEED: '7' }), {
     status: 1,
     stdout: /size 200, seed 7\n[^]*"no sandbox" is not in .*: outer > inner\n.*SEED=7\n1 passed, 1 failed\n$/,
   });
 });
 
-t.test('an allowed skip names an existing file and the exact reason', async (t) => {
-  t.ok(isAllowedSkip('test/interop/envtest.test.ts', skipsWithoutBuild));
-  t.notOk(isAllowedSkip('test/interop/envtest.test.ts', 'no sandbox'));
-  t.notOk(isAllowedSkip('test/interop/helm.test.ts', skipsWithoutBuild));
+t.test('a skip is allowed only with its file, its title and its reason', async (t) => {
+  const [file, listed] = [
+    'test/interop/envtest.test.ts',
+    { test: 'the suite of an operator', reason: skipsWithoutBuild },
+  ];
+  t.strictSame(findUnlistedSkips(file, [listed, { ...listed, test: `outer > ${listed.test}` }]), []);
+  const others = [
+    { ...listed, reason: 'no sandbox' },
+    { ...listed, test: `not ${listed.test}` },
+    { ...listed, test: '' },
+  ];
+  t.equal(findUnlistedSkips(file, others).length, 3);
+  t.equal(findUnlistedSkips('test/interop/helm.test.ts', [listed]).length, 1);
+});
+
+t.test('only the listed files may run a sample', async (t) => {
+  const skips = [{ test: 'any case', reason: 'not in the sample: make test-long' }];
+  t.strictSame(findUnlistedSkips('test/build/buildah.long.test.ts', skips), []);
+  t.equal(findUnlistedSkips('test/interop/helm.test.ts', skips).length, 1);
+});
+
+t.test('an entry of the list that does not skip is an error, unless it depends on the machine', async (t) => {
+  const file = 'test/interop/envtest.test.ts';
+  t.strictSame(findStaleEntries(file, [{ test: 'the suite of an operator', reason: skipsWithoutBuild }]), []);
+  t.strictSame(findStaleEntries(file, []), [
+    'test/runner/allowed-skips.ts lists a skip that did not happen: the suite of an operator',
+  ]);
+  t.equal(findStaleEntries('test/build/buildah.long.test.ts', []).length, 1);
+  t.strictSame(findStaleEntries('test/components/dataplanes.test.ts', []), []);
+});
+
+t.test('each path in the list of skips names one file', async (t) => {
   const files = allTestFiles();
-  const isStale = (end: string): boolean => !files.some((file) => `/${file}`.endsWith(`/${end}`));
-  t.same(allowedSkips.flatMap(({ files }) => files).filter(isStale), []);
+  const ends = [...sampledFiles, ...allowedSkips.flatMap(({ tests }) => Object.keys(tests))];
+  t.strictSame(
+    ends.filter((end) => files.filter((file) => pathEndsWith(file, end)).length !== 1),
+    [],
+  );
 });
 
 t.test('suites and ONLY choose the files, and the files choose the tools', async (t) => {

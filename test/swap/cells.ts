@@ -15,15 +15,14 @@ export const allOurs = madeBy('flotilla');
 export const withoutAddOns = { dns: undefined, ingress: undefined } as const;
 
 /** `all-real` is the oracle: a check that fails there is the test's fault. */
-export const allCells: Readonly<Record<string, Cell>> = {
+export const cells: Readonly<Record<string, Cell>> = {
   'all-real': allReal,
   'all-ours': allOurs,
   ...Object.fromEntries(parts.map((part) => [`real-${part}`, { ...allOurs, [part]: 'real' }])),
   ...Object.fromEntries(parts.map((part) => [`our-${part}`, { ...allReal, [part]: 'flotilla' }])),
+  // `make tools` installs neither CoreDNS nor Traefik.
+  'our-apiserver-without-add-ons': { ...allReal, apiserver: 'flotilla', ...withoutAddOns },
 };
 
-/** The two that cover most. `make tools` installs neither CoreDNS nor Traefik. */
-export const ciCells: Readonly<Record<string, Cell>> = {
-  'real-apiserver': { ...allOurs, apiserver: 'real' },
-  'our-apiserver': { ...allReal, apiserver: 'flotilla', ...withoutAddOns },
-};
+/** The two that cover most. */
+export const ciCells: readonly string[] = ['real-apiserver', 'our-apiserver-without-add-ons'];

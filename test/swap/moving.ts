@@ -127,6 +127,13 @@ async function untilAdopted(t: Test, cluster: MixedCluster): Promise<void> {
   }
 }
 
+/** The central step of moving in, for a cluster that runs on kube-apiserver. */
+export async function moveApiServerIn(t: Test, cluster: MixedCluster): Promise<void> {
+  const before = await podStates(cluster);
+  await replaceApiServer(t, cluster.plane, 'flotilla');
+  t.same(await podStates(cluster), before, 'no pod has been replaced or restarted');
+}
+
 async function moveIn(t: Test, cluster: MixedCluster): Promise<void> {
   await replaceStore(cluster, 'flotilla', 'real');
   await replaceApiServer(t, cluster.plane, 'flotilla');

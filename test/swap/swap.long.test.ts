@@ -1,43 +1,48 @@
 /** The swap matrix: clusters of our parts and Kubernetes' run a workload. `TAP_GREP=/real-kubelet/` chooses cells. */
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { controlPlaneMissing } from '../control-plane/control-plane.ts';
 import { skipWithout } from '../tools/programs.ts';
-import { allCells, ciCells } from './cells.ts';
+import { cells, ciCells } from './cells.ts';
 import { forbiddenRequests, startMixedCluster } from './cluster.ts';
 import { runConverted } from './converted.ts';
 import { checkIdentities } from './identities.ts';
 import { takeTurns } from './leases.ts';
-import { move } from './moving.ts';
+import { move, moveApiServerIn } from './moving.ts';
 import { storeOddObjects } from './odd-objects.ts';
 import { checkStreams } from './streams.ts';
 import { addServiceCidr, checkRevisions, checkTraffic, deploy, podsOf, remove, roll } from './workload.ts';
 
 const skip = controlPlaneMissing();
-const isFull = sized({ small: false, full: true });
+const skipVariant = fullSizeOnly.skip || skip;
 
-for (const [name, cell] of Object.entries(isFull ? allCells : ciCells)) {
+for (const [name, cell] of Object.entries(cells)) {
   const needsAddOns = cell.dns === 'real' || cell.ingress === 'real';
-  void t.test(name, { skip: skip || (needsAddOns && skipWithout('add-ons')) }, async (t) => {
-    const cluster = await startMixedCluster(t, cell);
-    await deploy(t, cluster);
-    await roll(t, cluster, 'second');
-    await checkTraffic(t, cluster);
-    const podOf = async (app: string): Promise<string> => (await podsOf(cluster, app))[0]?.metadata.name ?? '';
-    await checkStreams(t, cluster, { web: await podOf('web'), agent: await podOf('agent') });
-    await checkRevisions(t, cluster);
-    await checkIdentities(t, cluster);
-    if (isFull) await Promise.all([addServiceCidr(t, cluster), remove(t, cluster)]);
-    t.same(forbiddenRequests(cluster), [], 'no component lacks a right');
-    t.comment(`CPU: ${(cluster.plane.host.cpuSeconds() + cluster.worker.host.cpuSeconds()).toFixed(1)} s`);
-  });
+  void t.test(
+    name,
+    { skip: fullSizeOnlyUnless(ciCells.includes(name)).skip || skip || (needsAddOns && skipWithout('add-ons')) },
+    async (t) => {
+      const cluster = await startMixedCluster(t, cell);
+      await deploy(t, cluster);
+      await roll(t, cluster, 'second');
+      await checkTraffic(t, cluster);
+      const podOf = async (app: string): Promise<string> => (await podsOf(cluster, app))[0]?.metadata.name ?? '';
+      await checkStreams(t, cluster, { web: await podOf('web'), agent: await podOf('agent') });
+      await checkRevisions(t, cluster);
+      await checkIdentities(t, cluster);
+      await t.test('a ServiceCIDR is added, and the workload is removed', fullSizeOnly, (t) =>
+        Promise.all([addServiceCidr(t, cluster), remove(t, cluster)]),
+      );
+      t.same(forbiddenRequests(cluster), [], 'no component lacks a right');
+      if (name === 'real-apiserver') await t.test('our API server takes over', (t) => moveApiServerIn(t, cluster));
+      t.comment(`CPU: ${(cluster.plane.host.cpuSeconds() + cluster.worker.host.cpuSeconds()).toFixed(1)} s`);
+    },
+  );
 }
 
-if (isFull) {
-  void t.test('leases-on-real', { skip }, (t) => takeTurns(t, 'real'));
-  void t.test('leases-on-ours', { skip }, (t) => takeTurns(t, 'flotilla'));
-  void t.test('converted', { skip: skip || skipWithout('add-ons') }, runConverted);
-  void t.test('odd-objects', { skip }, storeOddObjects);
-  void t.test('move-in', { skip }, (t) => move(t, 'in'));
-  void t.test('move-out', { skip }, (t) => move(t, 'out'));
-}
+void t.test('leases-on-real', { skip: skipVariant }, (t) => takeTurns(t, 'real'));
+void t.test('leases-on-ours', { skip: skipVariant }, (t) => takeTurns(t, 'flotilla'));
+void t.test('converted', { skip: skipVariant || skipWithout('add-ons') }, runConverted);
+void t.test('odd-objects', { skip: skipVariant }, storeOddObjects);
+void t.test('move-in', { skip: skipVariant }, (t) => move(t, 'in'));
+void t.test('move-out', { skip: skipVariant }, (t) => move(t, 'out'));

@@ -11,7 +11,7 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 
 /** Program → its Go package. Those that start with `./` are ours and lie beside this file; `envtest` is a test suite. */
 export const goPackages = {
@@ -100,7 +100,7 @@ export const skipsWithoutBuild = 'needs a Go or Java build: make test-long';
 export function skipWithout(tool: Tool): string | false {
   const isInstalled = existsSync(programPath(tool));
   if (prebuiltTools.includes(tool)) return !isInstalled && `${tool} is not installed: make tools`;
-  const isWanted = sized({ small: process.env['CI'] !== 'true', full: true });
+  const isWanted = process.env['CI'] !== 'true' || fullSizeOnly.skip === false;
   return !(isInstalled && isWanted) && skipsWithoutBuild;
 }
 

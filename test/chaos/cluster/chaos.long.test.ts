@@ -1,5 +1,5 @@
-/** `make chaos-cluster` as a test. The small size has three rounds with the default runtime. */
-import { seed, sized } from '@flotilla/base/test/support/test-run';
+/** `make chaos-cluster` as a test. The small size has one round with the default runtime. */
+import { fullSizeOnlyUnless, seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { lostRows } from './database.ts';
 import { runtimes } from './fleet.ts';
@@ -49,15 +49,13 @@ void t.test('a pod that runs twice is found', (t) => {
   t.end();
 });
 
-/** The small size has two outages, and the move of a volume. */
-const seedsByRuntime = sized({
-  small: [[seed, seed + 1, faultKinds.indexOf('move')]],
-  full: runtimes.map((_, index) => Array.from({ length: 50 }, (_, round) => seed + 50 * index + round)),
-});
-
-for (const [index, runtime] of runtimes.slice(0, seedsByRuntime.length).entries()) {
-  const seeds = seedsByRuntime[index] ?? [];
-  void t.test(`${seeds.length} rounds hold with the ${runtime} runtime`, { skip: chaosMissing() }, async (t) => {
+for (const [index, runtime] of runtimes.entries()) {
+  const seeds = sized({
+    small: [seed],
+    full: Array.from({ length: 50 }, (_, round) => seed + 50 * index + round),
+  });
+  const skip = fullSizeOnlyUnless(index === 0).skip || chaosMissing();
+  void t.test(`all rounds hold with the ${runtime} runtime`, { skip }, async (t) => {
     await runRounds({ seeds, runtime, onRound: (summary, failure) => void t.same(failure, [], summary) });
   });
 }

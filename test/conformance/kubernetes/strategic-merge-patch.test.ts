@@ -2,7 +2,7 @@
 import { seed } from '@flotilla/base/test/support/test-run';
 import { applyStrategicMergePatch, deepEqual, deployments, pods } from '@flotilla/api';
 import fc from 'fast-check';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { type Apimachinery, startApimachinery } from '../../tools/apimachinery.ts';
 import { skipWithout } from '../../tools/programs.ts';
 import { fields, keyed, list, objects, patches, scalar, setOf, type Shape } from './shapes.ts';
@@ -85,10 +85,14 @@ function sample(shape: Shape, of: typeof objects, from: number): Json[] {
   return fc.sample(of(shape), { seed: from, numRuns: count }) as Json[];
 }
 
-for (const kind of kinds) {
+t.test('strategic merge patches do what they do in apimachinery', { skip }, async (t) => {
+  for (const kind of kinds) testKind(t, kind);
+});
+
+function testKind(t: Test, kind: (typeof kinds)[number]): void {
   const { apiVersion, shape } = kind;
 
-  t.test(`${kind.kind}: the patch of a client that edited an object does the same to it`, { skip }, async (t) => {
+  t.test(`${kind.kind}: the patch of a client that edited an object does the same to it`, async (t) => {
     const machinery = startApimachinery(t);
     const originals = sample(shape, objects, seed);
     const edited = sample(shape, objects, seed + 1);
@@ -104,7 +108,7 @@ for (const kind of kinds) {
     t.strictSame(smallest(wrong.flat()), []);
   });
 
-  t.test(`${kind.kind}: any patch has the same outcome, or is refused`, { skip }, async (t) => {
+  t.test(`${kind.kind}: any patch has the same outcome, or is refused`, async (t) => {
     const machinery = startApimachinery(t);
     const originals = sample(shape, objects, seed);
     const anyPatches = sample(shape, patches, seed + 2);

@@ -8,9 +8,9 @@ import { seeds } from './seeds.ts';
 import { startOurServer } from './servers.ts';
 
 /** The small size is one short case for each object of `seeds.yaml`. */
-const selection = sized<{ only?: number[]; writes?: number }>({
+const selection = sized<{ only?: number[]; writes: number }>({
   small: { only: [...seeds.keys()], writes: 15 },
-  full: {},
+  full: { writes: 24 },
 });
 
 void t.test('verdicts, objects and managers are those of Kubernetes', { skip: controlPlaneMissing() }, async (t) => {

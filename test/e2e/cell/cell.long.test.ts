@@ -6,12 +6,12 @@ import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Pod, configMaps, nodes, pods } from '@flotilla/api';
-import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { shippedConfig } from '@flotilla/cluster';
 import { loadClusterConfig } from '@flotilla/local-cluster';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import t, { type Test } from 'tap';
-import { type Cluster, flotillaCommand, startCluster } from '../support/cluster.ts';
+import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../support/cluster.ts';
 import { clientOf, kubectlOutput, leadingBrain, podsOf, pollApi, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
@@ -69,7 +69,10 @@ await t.test('the cell', { skip: missingTools('kubectl', 'etcdctl') }, async (t)
     controllers: 1,
     dns: 1,
   };
-  const cluster = await startCluster(t, { shipped: 'cell', ...(!isFullSize && { config: small }) });
+  const cluster = await startCluster(
+    t,
+    sized<ClusterShape>({ small: { shipped: 'cell', config: small }, full: { shipped: 'cell' } }),
+  );
   const api = await clientOf(cluster);
 
   await t.test('every example of docs/borg.md prints what the page shows', async (t) => {

@@ -1,6 +1,6 @@
 /** `flotilla compose` as an ordinary user, on the cluster that `flotilla up` starts without a config. */
 import t from 'tap';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { plainUid } from '@flotilla/runtime/test/support/other-users';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { skipWithout } from '../../tools/programs.ts';
@@ -26,14 +26,13 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   await t.test("a project's data is kept as Docker Compose keeps it", { skip: dataToolsMissing }, (t) =>
     testData(t, cluster),
   );
-  if (!isFullSize) return;
-
   await t.test('up in the foreground', (t) => testAttached(t, cluster));
   await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));
-  await t.test('scaling, orphans, rebuilds, restarts and a rollback', (t) => testUpdates(t, cluster));
-  await t.test('a restart by watch keeps what was synced', (t) => testWatchRestart(t, cluster));
+  await t.test('scaling, orphans, rebuilds, restarts and a rollback', fullSizeOnly, (t) => testUpdates(t, cluster));
+  await t.test('a restart by watch keeps what was synced', fullSizeOnly, (t) => testWatchRestart(t, cluster));
   await t.test('convert prints manifests that run', (t) => testConvert(t, cluster));
   const skip =
+    fullSizeOnly.skip ||
     missingTools('nginx', 'newuidmap') ||
     (!postgresVersion && 'needs postgresql') ||
     skipWithout('redis') ||
@@ -43,11 +42,9 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   );
 });
 
-if (isFullSize) {
-  const skip = whereAllowed.skip || missingTools('kubectl', 'busybox');
-  await t.test('a user without subordinate ids', { skip }, async (t) => {
-    const cluster = await startCluster(t, { isDefault: true, uid: Number(plainUid) });
-    await loadBusybox(cluster);
-    await testShop(t, cluster);
-  });
-}
+const skip = fullSizeOnly.skip || whereAllowed.skip || missingTools('kubectl', 'busybox');
+await t.test('a user without subordinate ids', { skip }, async (t) => {
+  const cluster = await startCluster(t, { isDefault: true, uid: Number(plainUid) });
+  await loadBusybox(cluster);
+  await testShop(t, cluster);
+});

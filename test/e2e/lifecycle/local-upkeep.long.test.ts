@@ -1,6 +1,6 @@
 /** The upkeep that a local cluster shares with one of machines: certificates that renew while it runs, and `node remove`. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { eventually } from '../machines/machines.ts';
@@ -48,7 +48,9 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     t.notMatch(await sh('flotilla status'), 'node-2');
     await sh('flotilla down; flotilla up --config upkeep.yaml --detach');
     t.equal(await sh('flotilla get nodes | cut -d " " -f 1'), 'NAME\nnode-1');
-    if (!isFullSize) return;
+  });
+
+  await t.test('takes a new node under the name of a removed one', async (t) => {
     await sh('flotilla node add node-2');
     t.match(await sh('flotilla get nodes'), /\nnode-2 +Ready/);
     t.match(await asRemovedNode(), /Unauthorized/, 'the old key is refused after the name is used again');

@@ -7,7 +7,7 @@ import { eventually } from '../machines/machines.ts';
 import { flotillaCommand } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 
-const skip = fullSizeOnly.skip || hostsMissing() || missingTools('systemd-analyze');
+const skip = hostsMissing() || missingTools('systemd-analyze');
 
 void t.test("an ordinary user's cluster is back after a power loss", { skip }, async (t) => {
   const host = await (await openHosts(t)).add('laptop');
@@ -47,19 +47,21 @@ void t.test("an ordinary user's cluster is back after a power loss", { skip }, a
   await eventually('the cluster is up', async () => /demo +up +2 +yes/.test(await sh('flotilla list')));
   await eventually('its pods answer', async () => (await sh('curl -sm 2 $(flotilla url web)')).includes('hello'));
 
-  await sh('flotilla down; mv "$PWD" ../moved-project');
-  await sh('flotilla up --detach');
-  t.match(await units(), /^\S+flotilla-moved-project-demo-\w+\.service$/);
-  t.match(await sh('flotilla down --service'), /its service is removed/);
-  await sh('flotilla up --service; flotilla destroy --yes');
-  t.equal(await units(), '');
+  await t.test('its service follows a move and a migration, and is removed with it', fullSizeOnly, async (t) => {
+    await sh('flotilla down; mv "$PWD" ../moved-project');
+    await sh('flotilla up --detach');
+    t.match(await units(), /^\S+flotilla-moved-project-demo-\w+\.service$/);
+    t.match(await sh('flotilla down --service'), /its service is removed/);
+    await sh('flotilla up --service; flotilla destroy --yes');
+    t.equal(await units(), '');
 
-  // Through this link the cluster starts where older versions kept it.
-  await sh('ln -s .flotilla alias; flotilla up --service --name old --state-dir alias; flotilla down');
-  await sh('flotilla up --detach; flotilla down');
-  t.match(
-    await sh('cat ~/.config/systemd/user/flotilla*'),
-    /^ConditionPathExists=\S+\/projects\/\w+\/old$/m,
-    'the service follows a migration',
-  );
+    // Through this link the cluster starts where older versions kept it.
+    await sh('ln -s .flotilla alias; flotilla up --service --name old --state-dir alias; flotilla down');
+    await sh('flotilla up --detach; flotilla down');
+    t.match(
+      await sh('cat ~/.config/systemd/user/flotilla*'),
+      /^ConditionPathExists=\S+\/projects\/\w+\/old$/m,
+      'the service follows a migration',
+    );
+  });
 });

@@ -1,6 +1,6 @@
 /** The cluster that `init` and `join` create. */
 import { nodes } from '@flotilla/api';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import { flotillaCommand } from '../support/cluster.ts';
 import { type MachineCluster, eventually, printedJoinString, isReady, membersOf, stateDirectory } from './machines.ts';
@@ -60,17 +60,15 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
     t.match(stderr, /is already server a of a cluster: run the command on the new machine/);
   });
 
-  if (isFullSize) {
-    await t.test('a firewall before a kubelet is named by status, and by the API server', async (t) => {
-      const unblock = await hosts.blockPort(worker.host, 'tcp', 10_250);
-      t.teardown(unblock);
-      await eventually('status names the port', async () =>
-        /^! the kubelet of w .* open TCP port 10250 of 192\.0\.2\.14/m.test(await a.host.sh('flotilla status')),
-      );
-      const proxy = ['--kubeconfig', `${stateDirectory}/kubeconfig`, 'get', '--raw', '/api/v1/nodes/w/proxy/healthz'];
-      t.match((await a.host.run(['kubectl', ...proxy])).stderr, 'dial tcp 192.0.2.14:10250: i/o timeout');
-    });
-  }
+  await t.test('a firewall before a kubelet is named by status, and by the API server', fullSizeOnly, async (t) => {
+    const unblock = await hosts.blockPort(worker.host, 'tcp', 10_250);
+    t.teardown(unblock);
+    await eventually('status names the port', async () =>
+      /^! the kubelet of w .* open TCP port 10250 of 192\.0\.2\.14/m.test(await a.host.sh('flotilla status')),
+    );
+    const proxy = ['--kubeconfig', `${stateDirectory}/kubeconfig`, 'get', '--raw', '/api/v1/nodes/w/proxy/healthz'];
+    t.match((await a.host.run(['kubectl', ...proxy])).stderr, 'dial tcp 192.0.2.14:10250: i/o timeout');
+  });
 
   await t.test("the copy of a server's state is refused", async (t) => {
     await a.host.sh('mkdir -m 700 /var/lib/copy; cd "$1"; cp -a machine.json origin pki /var/lib/copy', stateDirectory);

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { events, ingresses, persistentVolumes, services } from '@flotilla/api';
 import { makeCertificate } from '@flotilla/base/certificate';
-import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
 import { internetAddress } from '../../hosts/network.ts';
@@ -42,7 +42,7 @@ interface Bench extends MachineCluster {
 export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<void> {
   const bench = await openBench(t, cluster);
   await testPods(t, bench);
-  if (isFullSize) await testEveryServer(t, bench);
+  await t.test('every server reaches every machine', fullSizeOnly, (t) => testEveryServer(t, bench));
   await testLoadBalancers(t, bench);
   await testIngress(t, bench);
   await testPolicies(t, bench);
@@ -68,15 +68,13 @@ async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
   await host.sh('iptables -P FORWARD DROP');
   const join = async (): Promise<Machine> =>
     startMachine(host, 'join', await createToken(a, 'worker'), '--runtime=containerd');
-  if (isFullSize) {
-    await t.test('join names the port that the pod network lacks', async (t) => {
-      const unblock = await hosts.blockPort(host, 'udp', 4789);
-      const { daemon } = await join();
-      t.equal(await daemon.exited, 1);
-      t.match(daemon.output(), /pods on x do not reach pods on \w \(192\.0\.2\.\d+\).*open UDP port 4789/);
-      await unblock();
-    });
-  }
+  await t.test('join names the port that the pod network lacks', fullSizeOnly, async (t) => {
+    const unblock = await hosts.blockPort(host, 'udp', 4789);
+    const { daemon } = await join();
+    t.equal(await daemon.exited, 1);
+    t.match(daemon.output(), /pods on x do not reach pods on \w \(192\.0\.2\.\d+\).*open UDP port 4789/);
+    await unblock();
+  });
   const x = await join();
   await a.host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
   await x.ready();

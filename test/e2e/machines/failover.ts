@@ -1,13 +1,33 @@
-/** Faults of the machines that run `web`, for the test of the timings and for their benchmark. */
+/** Faults of the machines that run `web`, for the tests of failover and for the benchmark of its timings. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { leases, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import type { Test } from 'tap';
 import { startHttpLoad } from './http-load.ts';
 import { type Machine, type MachineCluster, adminClient, eventually } from './machines.ts';
-import { namespace, readyPods } from './web-workload.ts';
+import { kubectlOn, namespace, podsOn, readyPods, webObjects, webTemplate } from './web-workload.ts';
 
 /** Longer than a grace period and an election. */
 export const watchMs = 16_000;
+
+/** Runs a pod of the Deployment `web` and one of the StatefulSet `db` on each machine. The cluster must have `busyboxImage`. */
+export async function deployOnAllMachines({ servers, worker, api }: MachineCluster): Promise<void> {
+  const names = [...servers, worker].map(({ host }) => host.name);
+  // Its pods have no grace period, which makes it hardest to keep them from running twice.
+  const db = {
+    replicas: 4,
+    podManagementPolicy: 'Parallel',
+    selector: { matchLabels: { app: 'db' } },
+    template: webTemplate('db', names),
+  };
+  await kubectlOn(servers[0].host).apply(...webObjects(names), {
+    apiVersion: 'apps/v1',
+    kind: 'StatefulSet',
+    metadata: { name: 'db' },
+    spec: db,
+  });
+  await Promise.all(['web', 'db'].map((app) => podsOn(api, app, names)));
+}
 
 /** Each pod with its restarts. */
 export async function podStates(api: ApiClient): Promise<readonly string[]> {
@@ -79,4 +99,26 @@ export async function cutLeadersPower(cluster: MachineCluster): Promise<PowerLos
   } finally {
     await load.stop();
   }
+}
+
+/** Cuts the power of the leader's machine after {@link deployOnAllMachines}, and brings the machine back. */
+export async function testPowerLoss(t: Test, cluster: MachineCluster): Promise<PowerLoss> {
+  const loss = await cutLeadersPower(cluster);
+  const { victim, survivor } = loss;
+  const client = await adminClient(cluster.hosts, survivor);
+  t.equal((await readyPods(client, 'db')).length, 3, "the Deployment's pod has moved, and the StatefulSet's waits");
+  const kubectl = kubectlOn(survivor.host);
+  await kubectl('taint', 'node', victim.host.name, 'node.kubernetes.io/out-of-service:NoExecute');
+  await eventually(
+    'it moves once the machine is said to be off',
+    async () => (await readyPods(client, 'db')).length === 4,
+  );
+
+  await kubectl('taint', 'node', victim.host.name, 'node.kubernetes.io/out-of-service-');
+  await victim.host.powerOn();
+  victim.start();
+  await victim.ready();
+  const names = [...cluster.servers, cluster.worker].map(({ host }) => host.name);
+  await t.resolves(podsOn(client, 'web', names), 'work returns to the machine');
+  return loss;
 }

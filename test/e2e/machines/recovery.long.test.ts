@@ -1,5 +1,5 @@
-/** The small size has one server. Old servers that return, and workers that find their way back, need the full size. */
-import { sized } from '@flotilla/base/test/support/test-run';
+/** `recover` and `restore`. Old servers that return, and workers that find their way back, need four machines. */
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { until } from '../support/until.ts';
@@ -35,8 +35,9 @@ async function testOneServer(t: Test): Promise<void> {
   await t.resolves(until('status says that all is well', isWell));
 }
 
+void t.test('one server recovers, and is restored from a backup', { skip: hostsMissing() }, testOneServer);
 void t.test(
-  'day two, and disasters',
-  { skip: hostsMissing() },
-  sized({ small: testOneServer, full: async (t) => testRecovery(t, await startMachineCluster(await openHosts(t))) }),
+  'day two, and disasters, on three servers and a worker',
+  { skip: fullSizeOnly.skip || hostsMissing() },
+  async (t) => testRecovery(t, await startMachineCluster(await openHosts(t))),
 );

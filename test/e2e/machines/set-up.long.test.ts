@@ -1,13 +1,14 @@
-/** `init` and `join` where something is wrong or unusual. The scenarios that need a cluster of their own run at full size. */
+/** `init` and `join` where something is wrong or unusual. */
 import { existsSync, readFileSync } from 'node:fs';
 import { secrets } from '@flotilla/api';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sampled, type SkipOption } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { sourceFile } from '../../hosts/commands.ts';
 import type { Host } from '../../hosts/host.ts';
 import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { busyboxImage } from '../../hosts/containers.ts';
 import { missingTools } from '../support/tools.ts';
+import { until } from '../support/until.ts';
 import {
   type Machine,
   adminClient,
@@ -25,9 +26,12 @@ import {
 
 const skip = hostsMissing();
 
-function scenario(title: string, run: (t: Test, hosts: Hosts) => Promise<void>, ...tools: readonly string[]): void {
-  if (!isFullSize) return;
-  void t.test(title, { skip: skip || missingTools(...tools) }, async (t) => run(t, await openHosts(t)));
+function scenario(title: string, options: SkipOption, run: (t: Test, hosts: Hosts) => Promise<void>): void {
+  void t.test(title, { skip: options.skip || skip }, async (t) => run(t, await openHosts(t)));
+}
+
+async function hasAddress(at: Host, { name, address }: Host): Promise<boolean> {
+  return new RegExp(`^${name} +Ready .* ${address} `, 'm').test(await at.sh('flotilla get nodes -o wide'));
 }
 
 async function started(host: Host, ...args: readonly string[]): Promise<Machine> {
@@ -75,45 +79,55 @@ void t.test('the checks name every cause, and change nothing', { skip }, async (
   t.match(await refusal('init', '--foreground'), /was written by a newer Flotilla \(format 999/);
 });
 
-scenario('a join that fails or is interrupted is undone, and one that is killed resumes', async (t, hosts) => {
-  const [first, host] = await Promise.all([hosts.add('a'), hosts.add('b')]);
-  const a = await started(first, 'init');
-  const [api, token] = await Promise.all([adminClient(hosts, a), createToken(a, 'server')]);
-  const checkUndone = async ({ daemon }: Machine, cause: RegExp): Promise<void> => {
-    t.equal(await daemon.exited, 1);
-    t.match(daemon.output(), cause);
-    t.same([await membersOf(a), await nodeNames(api), await tracesOn(host)], [['a voter'], ['a'], ''], daemon.output());
-  };
-  await checkUndone(startMachine(host, 'join', token, '--node-name', 'a'), /the node name "a" is taken/);
-  for (const [protocol, port] of [
-    ['tcp', 2380],
-    ['udp', 4789],
-  ] as const) {
-    const unblock = await hosts.blockPort(host, protocol, port);
-    await checkUndone(startMachine(host, 'join', token), new RegExp(`${protocol} port ${port}`, 'i'));
-    await unblock();
-  }
-  const steps = [/fetched the cluster's keys/, /as a learner/, /member is ready/, /the agent is ready/];
-  for (const step of steps) {
-    const b = startMachine(host, 'join', token);
-    await b.daemon.printed(step);
-    await b.daemon.stop('SIGINT');
-    await checkUndone(b, /join was interrupted\nAll changes were undone/);
-  }
-  for (const step of steps) {
-    const b = startMachine(host, 'join', token);
-    await b.daemon.printed(step);
-    await b.daemon.stop('SIGKILL');
-  }
-  const b = await started(host, 'join', token);
-  t.match(b.daemon.output(), /1 voter and 1 learner, and tolerates no failure/);
-  t.same(await membersOf(a), ['a voter', 'b learner']);
+scenario(
+  'a join that fails or is interrupted is undone, and one that is killed resumes',
+  { skip },
+  async (t, hosts) => {
+    const [first, host] = await Promise.all([hosts.add('a'), hosts.add('b')]);
+    const a = await started(first, 'init');
+    const [api, token] = await Promise.all([adminClient(hosts, a), createToken(a, 'server')]);
+    const checkUndone = async (t: Test, { daemon }: Machine, cause: RegExp): Promise<void> => {
+      t.equal(await daemon.exited, 1);
+      t.match(daemon.output(), cause);
+      t.same(
+        [await membersOf(a), await nodeNames(api), await tracesOn(host)],
+        [['a voter'], ['a'], ''],
+        daemon.output(),
+      );
+    };
+    await checkUndone(t, startMachine(host, 'join', token, '--node-name', 'a'), /the node name "a" is taken/);
+    await t.test('a join names the port that a firewall blocks', fullSizeOnly, async (t) => {
+      for (const [protocol, port] of [
+        ['tcp', 2380],
+        ['udp', 4789],
+      ] as const) {
+        const unblock = await hosts.blockPort(host, protocol, port);
+        await checkUndone(t, startMachine(host, 'join', token), new RegExp(`${protocol} port ${port}`, 'i'));
+        await unblock();
+      }
+    });
+    const steps = sampled([/fetched the cluster's keys/, /as a learner/, /member is ready/, /the agent is ready/], 4);
+    for (const step of steps) {
+      const b = startMachine(host, 'join', token);
+      await b.daemon.printed(step);
+      await b.daemon.stop('SIGINT');
+      await checkUndone(t, b, /join was interrupted\nAll changes were undone/);
+    }
+    for (const step of steps) {
+      const b = startMachine(host, 'join', token);
+      await b.daemon.printed(step);
+      await b.daemon.stop('SIGKILL');
+    }
+    const b = await started(host, 'join', token);
+    t.match(b.daemon.output(), /1 voter and 1 learner, and tolerates no failure/);
+    t.same(await membersOf(a), ['a voter', 'b learner']);
 
-  t.match(await first.flotilla('leave'), { code: 0 }, 'the only voter hands over to the learner');
-  t.same(await membersOf(b), ['b voter']);
-});
+    t.match(await first.flotilla('leave'), { code: 0 }, 'the only voter hands over to the learner');
+    t.same(await membersOf(b), ['b voter']);
+  },
+);
 
-scenario('a server whose address changes comes back, and a worker returns by join', async (t, hosts) => {
+scenario('servers whose addresses change come back, and a worker returns by join', fullSizeOnly, async (t, hosts) => {
   const [first, second, third, last] = await Promise.all([
     hosts.add('a'),
     hosts.add('b'),
@@ -124,8 +138,6 @@ scenario('a server whose address changes comes back, and a worker returns by joi
   let worker = await started(last, 'join', await printedJoinString(a));
   await startSleeper(await adminClient(hosts, a), worker);
   const pod = sleeperPid(worker);
-  const hasAddress = async (at: Host, { name, address }: Host): Promise<boolean> =>
-    new RegExp(`^${name} +Ready .* ${address} `, 'm').test(await at.sh('flotilla get nodes -o wide'));
 
   await first.changeAddress('192.0.2.50');
   await eventually('the only server is back', () => hasAddress(first, first));
@@ -146,7 +158,7 @@ scenario('a server whose address changes comes back, and a worker returns by joi
   t.same(await membersOf(b), ['a voter', 'b voter', 'c voter']);
 });
 
-scenario('five servers are five voters, and tolerate the loss of two', async (t, hosts) => {
+scenario('five servers are five voters, and tolerate the loss of two', fullSizeOnly, async (t, hosts) => {
   const a = await started(await hosts.add('a'), 'init');
   const join = async (name: string) => started(await hosts.add(name), 'join', await createToken(a, 'server'));
   const [b] = await Promise.all([join('b'), join('c'), join('d')]);
@@ -160,64 +172,78 @@ scenario('five servers are five voters, and tolerate the loss of two', async (t,
   t.same(await membersOf(e), ['c voter', 'd voter', 'e voter']);
 });
 
-scenario('an undone init keeps the images from before, and leave removes them', async (t, hosts) => {
-  const host = await hosts.add('a');
+scenario('one server', { skip: missingTools('cc') }, async (t, hosts) => {
+  const host = await hosts.add('a', { movableClock: true });
   await host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
-  const { daemon } = startMachine(host, 'init');
-  await daemon.printed(/member is ready/);
-  await daemon.stop('SIGINT');
-  t.match(daemon.output(), 'All changes were undone');
-  t.match(await host.sh('flotilla image ls'), 'busybox');
+
+  await t.test('keeps the images from before when its init is undone', async (t) => {
+    const { daemon } = startMachine(host, 'init');
+    await daemon.printed(/member is ready/);
+    await daemon.stop('SIGINT');
+    t.match(daemon.output(), 'All changes were undone');
+    t.match(await host.sh('flotilla image ls'), 'busybox');
+  });
+
   const a = await started(host, 'init');
   await startSleeper(await adminClient(hosts, a), a, busyboxImage);
-  await host.sh('flotilla leave --force');
-  t.equal(await tracesOn(host), '');
+
+  await t.test('comes back when its address changes, and restarts its pod', async (t) => {
+    const before = sleeperPid(a);
+    await host.changeAddress('192.0.2.50');
+    await eventually('it has the new address', () => hasAddress(host, host));
+    await t.resolves(until('the pod runs again', () => ![undefined, before].includes(sleeperPid(a))));
+  });
+
+  const renewOn = async (t: Test, day: number): Promise<void> => {
+    const certificate = (): string => readFileSync(host.path(`${stateDirectory}/pki/apiserver.crt`), 'utf8');
+    const [before, pod] = [certificate(), sleeperPid(a)];
+    host.shiftClock(day * 86_400);
+    await eventually(`all works on day ${day}`, async () => {
+      if (certificate() === before || a.processOf('agent')?.state !== 'ready') return false;
+      // Programs in Go do not see the moved clock.
+      return (await host.flotilla('logs', 'sleeper-a')).code === 0;
+    });
+    t.equal(sleeperPid(a), pod);
+  };
+  await t.test('renews its certificates while it runs', (t) => renewOn(t, 250));
+  await t.test('renews them after they have expired, and after the clock was set back', fullSizeOnly, async (t) => {
+    for (const day of [700, 0]) await renewOn(t, day);
+  });
+
+  await t.test('keeps nothing but the loaded image when it leaves', async (t) => {
+    await host.sh('flotilla leave --force');
+    t.match(await host.sh('flotilla image ls'), 'busybox');
+    await host.sh('flotilla image rm "$1"', busyboxImage);
+    t.equal(await tracesOn(host), '');
+  });
 });
 
-scenario(
-  'certificates are renewed while running, also after they have expired',
-  async (t, hosts) => {
-    const host = await hosts.add('a', { movableClock: true });
-    const a = await started(host, 'init');
-    await startSleeper(await adminClient(hosts, a), a);
-    const pod = sleeperPid(a);
-    const certificate = (): string => readFileSync(host.path(`${stateDirectory}/pki/apiserver.crt`), 'utf8');
-    for (const days of [250, 700, 0]) {
-      const before = certificate();
-      host.shiftClock(days * 86_400);
-      await eventually(`all works on day ${days}`, async () => {
-        if (certificate() === before || a.processOf('agent')?.state !== 'ready') return false;
-        // Programs in Go do not see the moved clock.
-        return (await host.flotilla('logs', 'sleeper-a')).code === 0;
-      });
-    }
-    t.equal(sleeperPid(a), pod);
-  },
-  'cc',
-);
+scenario('a cluster runs on an existing etcd, over TLS', { skip: missingTools('etcd') }, async (t, hosts) => {
+  const first = await hosts.add('a');
+  const [url, certs] = ['https://192.0.2.1:2379', `${hosts.directory}/certs`];
+  await first.sh('flotilla certs etcd=192.0.2.1 --dir "$1"', certs);
+  const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
+  const pair = [`--cert-file=${certs}/etcd-server.crt`, `--key-file=${certs}/etcd-server.key`];
+  const clients = ['--client-cert-auth', `--trusted-ca-file=${certs}/ca.crt`];
+  await hosts.outside
+    .start(['etcd', `--data-dir=${hosts.directory}/etcd`, ...urls, ...pair, ...clients])
+    .printed(/serving client (requests|traffic)/);
+  const datastore = [
+    `--datastore-endpoint=${url}`,
+    `--datastore-cafile=${certs}/ca.crt`,
+    `--datastore-certfile=${certs}/root-client.crt`,
+    `--datastore-keyfile=${certs}/root-client.key`,
+  ];
+  const a = await started(first, 'init', ...datastore);
+  t.notOk(existsSync(first.path(`${stateDirectory}/brain`)));
+  t.same(await nodeNames(await adminClient(hosts, a)), ['a']);
 
-scenario(
-  'a cluster runs on an existing etcd, over TLS, and on containerd',
-  async (t, hosts) => {
-    const [first, second] = await Promise.all([hosts.add('a'), hosts.add('b')]);
-    const [url, certs] = ['https://192.0.2.1:2379', `${hosts.directory}/certs`];
-    await first.sh('flotilla certs etcd=192.0.2.1 --dir "$1"', certs);
-    const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
-    const pair = [`--cert-file=${certs}/etcd-server.crt`, `--key-file=${certs}/etcd-server.key`];
-    const clients = ['--client-cert-auth', `--trusted-ca-file=${certs}/ca.crt`];
-    await hosts.outside
-      .start(['etcd', `--data-dir=${hosts.directory}/etcd`, ...urls, ...pair, ...clients])
-      .printed(/serving client (requests|traffic)/);
+  const skip = fullSizeOnly.skip || missingTools('containerd');
+  await t.test('a server on containerd joins and leaves, and takes over from a backup', { skip }, async (t) => {
+    const second = await hosts.add('b');
     await hosts.startContainerd(second);
-    const datastore = [
-      `--datastore-endpoint=${url}`,
-      `--datastore-cafile=${certs}/ca.crt`,
-      `--datastore-certfile=${certs}/root-client.crt`,
-      `--datastore-keyfile=${certs}/root-client.key`,
-    ];
-    const a = await started(first, 'init', ...datastore);
     const b = await started(second, 'join', await createToken(a, 'server'), '--runtime', 'containerd');
-    t.notOk([first, second].some((host) => existsSync(host.path(`${stateDirectory}/brain`))));
+    t.notOk(existsSync(second.path(`${stateDirectory}/brain`)));
     await startSleeper(await adminClient(hosts, b), b, busyboxImage);
     t.match(await second.sh('flotilla get nodes -o wide'), /\nb .*containerd:/);
     t.match(await second.flotilla('leave', '--force'), { code: 0 });
@@ -233,13 +259,12 @@ scenario(
     t.same(await membersOf(restored), ['b voter'], 'its backup is restored to a store of its own');
     const { data } = await (await adminClient(hosts, restored)).resource(secrets).get(secret.metadata);
     t.same(data, { password: 'c2VjcmV0' });
-  },
-  'etcd',
-  'containerd',
-);
+  });
+});
 
 scenario(
   'under systemd, init installs a unit whose restart restarts no pod, and leave removes it',
+  { skip: fullSizeOnly.skip || missingTools('systemd-analyze') },
   async (t, hosts) => {
     const host = await hosts.add('a');
     const systemd = host.start(['sh', sourceFile('systemd.sh')]);
@@ -262,5 +287,4 @@ scenario(
     t.equal(await sh('ls /etc/systemd/system/*.wants /etc/systemd/system 2>&1 | grep flotilla || true'), '');
     t.equal(sleeperPid({ host }), undefined);
   },
-  'systemd-analyze',
 );

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { type Pod, configMaps, nodes, pods, secrets } from '@flotilla/api';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { createSocketFactory } from '@flotilla/linux';
 import { busyboxEntries, openPrivateRegistry, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
@@ -94,30 +94,37 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     );
   });
 
-  if (isFullSize) {
-    await t.test('an image that a server has pulled with credentials is not shared', async (t) => {
-      const { image, secret } = await openPrivateRegistry(t);
-      await allowRegistry(t, b, new URL(`http://${image}`));
-      await api.resource(secrets).create(secret);
-      const withSecret = { imagePullSecrets: [{ name: secret.metadata.name }] };
-      t.equal(await run(b, image, 'IfNotPresent', withSecret), 'hello');
-      t.match(await b.host.sh('flotilla image ls'), /team\/web:1 .* no$/m);
-      for (const one of [a, worker, onContainerd])
-        t.match(await run(one, image, 'Never', withSecret), /is not present with pull policy of Never/);
-      await api.resource(secrets).delete(secret.metadata);
-    });
-  }
+  await t.test('an image that a server has pulled with credentials is not shared', fullSizeOnly, async (t) => {
+    const { image, secret } = await openPrivateRegistry(t);
+    await allowRegistry(t, b, new URL(`http://${image}`));
+    await api.resource(secrets).create(secret);
+    const withSecret = { imagePullSecrets: [{ name: secret.metadata.name }] };
+    t.equal(await run(b, image, 'IfNotPresent', withSecret), 'hello');
+    t.match(await b.host.sh('flotilla image ls'), /team\/web:1 .* no$/m);
+    for (const one of [a, worker, onContainerd])
+      t.match(await run(one, image, 'Never', withSecret), /is not present with pull policy of Never/);
+    await api.resource(secrets).delete(secret.metadata);
+  });
 
-  await t.test('an image outlives the server on which it was loaded, and a damaged copy is not used', async (t) => {
+  /** Loads an image on `c`, and damages the copy on `a`. */
+  const loadAndDamage = async (t: Test, version: string): Promise<void> => {
     const before = readdirSync(a.host.path(blobs));
-    await load(c, 'app:latest', 'third');
+    await load(c, 'app:latest', version);
     const added = readdirSync(a.host.path(blobs)).filter((hex) => !before.includes(hex));
     t.equal(added.length, 3, 'manifest, config and layer are copied when the command returns');
     for (const hex of added) writeFileSync(join(a.host.path(blobs), hex), 'damaged');
-    const losesPower = isFullSize;
-    await (losesPower ? c.host.powerOff() : c.host.sh(`rm -r ${blobs}`));
+  };
+
+  await t.test('an image outlives its copy on the server that loaded it, and a damaged copy is not used', async (t) => {
+    await loadAndDamage(t, 'third');
+    await c.host.sh(`rm -r ${blobs}/*`);
     t.same(await onWorkers('app', 'Never'), ['third', 'third']);
-    if (!losesPower) return;
+  });
+
+  await t.test('an image outlives the server that loaded it', fullSizeOnly, async (t) => {
+    await loadAndDamage(t, 'fourth');
+    await c.host.powerOff();
+    t.same(await onWorkers('app', 'Never'), ['fourth', 'fourth']);
     await c.host.powerOn();
     c.start();
     await c.ready();

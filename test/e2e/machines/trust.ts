@@ -1,5 +1,4 @@
 /** The security properties that need real machines. `packages/assembly/machines/test/trust.test.ts` has the attacks on the API. */
-import { isFullSize } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
 import { skipWithout } from '../../tools/programs.ts';
@@ -14,7 +13,6 @@ export async function testTrust(
   await t.test("a worker has no key but its node's, and no token", (t) => testWorkerKeys(t, worker.host));
   const skip = skipWithout('kubernetes');
   await t.test('kubeadm and flotilla manage the same tokens', { skip }, (t) => testKubeadmTokens(t, server));
-  if (!isFullSize) return;
   await t.test('kubeadm joins a real kubelet, which rotates its key', { skip }, (t) =>
     testKubeadmJoin(t, { hosts, server, api }),
   );

@@ -1,7 +1,7 @@
 /** Every component is scraped as those of Kubernetes are. At full size the pods have a sandbox, and a real Prometheus scrapes too. */
 import { readFileSync } from 'node:fs';
 import { jobs, pods } from '@flotilla/api';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { isRoot } from '@flotilla/runtime/test/support/other-users';
 import t from 'tap';
 import { skipWithout } from '../../tools/programs.ts';
@@ -34,7 +34,7 @@ function shapeOf(page: string, name: string) {
 }
 
 t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
-  const monitored = await startMonitored(t, isFullSize ? 'sandbox' : 'process');
+  const monitored = await startMonitored(t, sized({ small: 'process', full: 'sandbox' }));
   const { cluster, targets } = monitored;
   const client = await clientOf(cluster);
   await pollApi('one Job is complete and the other runs', async () => {
@@ -82,18 +82,15 @@ t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
     t.match(pages.get('scheduler/metrics'), 'leader_election_master_status{name="kube-scheduler"} 1');
   });
 
-  if (!isFullSize) return;
-  await t.test('Prometheus scrapes and evaluates rules', { skip: skipWithout('add-ons') }, (t) =>
+  await t.test('Prometheus scrapes and evaluates rules', { skip: fullSizeOnly.skip || skipWithout('add-ons') }, (t) =>
     testPrometheus(t, monitored),
   );
 });
 
-if (isFullSize) {
-  const skip = missingTools('kubectl') || skipWithout('add-ons') || (!isRoot && 'needs root');
-  t.test('with cgroups, Prometheus also gets throttling and block I/O', { skip }, async (t) => {
-    const monitored = await startMonitored(t, 'sandbox of root');
-    for (const component of Object.keys(monitored.targets)) await scrape(monitored, { component, path: '/healthz' });
-    await kubectlOutput(monitored.cluster, 'get', '--raw', '/api/v1/nodes/node-1/proxy/healthz');
-    await testPrometheus(t, monitored);
-  });
-}
+const skip = fullSizeOnly.skip || missingTools('kubectl') || skipWithout('add-ons') || (!isRoot && 'needs root');
+t.test('with cgroups, Prometheus also gets throttling and block I/O', { skip }, async (t) => {
+  const monitored = await startMonitored(t, 'sandbox of root');
+  for (const component of Object.keys(monitored.targets)) await scrape(monitored, { component, path: '/healthz' });
+  await kubectlOutput(monitored.cluster, 'get', '--raw', '/api/v1/nodes/node-1/proxy/healthz');
+  await testPrometheus(t, monitored);
+});

@@ -19,7 +19,7 @@ import {
 } from '@flotilla/api';
 import { type ResourceType, createApiClient, isForbidden, loadKubeconfig } from '@flotilla/api-client';
 import type { JsonObject } from '@flotilla/base';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import * as addon from '@flotilla/multicluster';
 import * as apps from '@flotilla/multicluster/apps';
 import t from 'tap';
@@ -203,7 +203,9 @@ t.test('a parent', { skip: missingTools('kubectl') || skipWithout('kubernetes') 
           data: { text: 'x'.repeat(1e6) },
         });
     };
-    if (sized({ small: false, full: true })) await t.rejects(fill(), /may have 32 MiB/);
+    await t.test('the templates of a namespace have a limit', fullSizeOnly, (t) =>
+      t.rejects(fill(), /may have 32 MiB/),
+    );
     const { apiVersion, kind, spec } = await addon.findChild(admin, 'self');
     await t.rejects(write({ apiVersion, kind, metadata: web, spec }), /may write this kind/);
     const chart = (namespace: string) =>
@@ -289,9 +291,13 @@ t.test('a parent', { skip: missingTools('kubectl') || skipWithout('kubernetes') 
     await until('the upgrade is reported', async () => (await releases())[0]?.status?.version === 2);
     await maps.patch(at, merge({ data: { greeting: 'drift', token: 'injected' } }));
     // An annotation spares the wait for the next poll.
-    for (const { metadata } of sized({ small: await releases(), full: [] }))
+    for (const { metadata } of await releases())
       await admin.resource(apps.helmReleases).patch(metadata, merge({ metadata: { annotations: { poll: 'now' } } }));
     await untilData({ greeting: 'hello', token: 'injected' });
+    await t.test('the next poll repairs a drift by itself', fullSizeOnly, async () => {
+      await maps.patch(at, merge({ data: { greeting: 'drift' } }));
+      await untilData({ greeting: 'hello', token: 'injected' });
+    });
 
     const [release] = await releases();
     t.equal(release?.status?.version, 2);

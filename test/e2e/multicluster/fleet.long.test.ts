@@ -1,18 +1,17 @@
 /** The add-on `multicluster` from end to end, on the test hosts of `fleet.ts`. */
 import { fileURLToPath } from 'node:url';
 import { type Deployment, type Pod } from '@flotilla/api';
-import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { listChildren } from '@flotilla/multicluster';
 import t from 'tap';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
 import { eventually, membersOf, stateDirectory } from '../machines/machines.ts';
 import { checkMedianTime } from '../support/timing.ts';
 import { missingTools } from '../support/tools.ts';
-import { type ChildName, type Server, childNames, startFleet } from './fleet.ts';
+import { type ChildName, type Server, childNames, startFleet, withPods } from './fleet.ts';
 
 const manifest = (name: string): string =>
   fileURLToPath(new URL(`../../../test/e2e/multicluster/${name}.yaml`, import.meta.url));
-const withPods = childNames.filter((name) => isFullSize || name !== 'real');
 
 async function untilReplicas(server: Server, wanted: Partial<Record<ChildName, number>>): Promise<void> {
   for (const name of childNames.filter((one) => one in wanted)) {
@@ -54,27 +53,25 @@ t.test('a parent and three children', { skip: controlPlaneMissing() || missingTo
     );
   });
 
-  await t.test(
-    'logs, exec and port-forward pass through a server without the tunnel, and show the override',
-    async (t) => {
-      for (const name of isFullSize ? childNames : ['shop']) {
-        const greeting = name === 'shop' ? 'moin' : 'hello';
-        const kubectl = `kubectl --kubeconfig /run/${name}`;
-        t.equal(
-          await second.sh(`flotilla clusters kubeconfig ${name} >/run/${name}; ${kubectl} logs deploy/web`),
-          greeting,
-        );
-        for (const hasWebSockets of [true, false]) {
-          const exec = `KUBECTL_REMOTE_COMMAND_WEBSOCKETS=${hasWebSockets} ${kubectl} exec -i deploy/web -- cat`;
-          t.equal(await second.sh(`head -c 1000000 /dev/zero | ${exec} | wc -c`), '1000000');
-        }
-        const forward = second.host.start(`${kubectl} port-forward deploy/web :8080`.split(' '));
-        const [address = ''] = await forward.printed(/127\.0\.0\.1:\d+(?= )/);
-        t.equal(await second.sh('curl -sS "$1"', address), greeting);
-        await forward.stop();
+  for (const name of childNames) {
+    const title = `logs, exec and port-forward reach ${name} through a server without the tunnel, and show the override`;
+    await t.test(title, fullSizeOnlyUnless(name === 'shop'), async (t) => {
+      const greeting = name === 'shop' ? 'moin' : 'hello';
+      const kubectl = `kubectl --kubeconfig /run/${name}`;
+      t.equal(
+        await second.sh(`flotilla clusters kubeconfig ${name} >/run/${name}; ${kubectl} logs deploy/web`),
+        greeting,
+      );
+      for (const hasWebSockets of [true, false]) {
+        const exec = `KUBECTL_REMOTE_COMMAND_WEBSOCKETS=${hasWebSockets} ${kubectl} exec -i deploy/web -- cat`;
+        t.equal(await second.sh(`head -c 1000000 /dev/zero | ${exec} | wc -c`), '1000000');
       }
-    },
-  );
+      const forward = second.host.start(`${kubectl} port-forward deploy/web :8080`.split(' '));
+      const [address = ''] = await forward.printed(/127\.0\.0\.1:\d+(?= )/);
+      t.equal(await second.sh('curl -sS "$1"', address), greeting);
+      await forward.stop();
+    });
+  }
 
   await t.test('a chart is installed by a visiting helm, and by all agents', async (t) => {
     const repository = `${hosts.directory}/charts`;
@@ -131,14 +128,16 @@ t.test('a parent and three children', { skip: controlPlaneMissing() || missingTo
     await real.sh('kubectl delete deployment web');
     await eventually('the Deployment is back', () => real.sh('kubectl get deployment web').then(Boolean));
     // The second of two servers is a learner, and is not needed.
-    for (const { host, machine } of isFullSize ? servers : [first]) {
+    for (const { host, machine } of servers.length > 2 ? servers : [first]) {
       await host.powerOn();
       machine.start();
     }
     await first.machine.ready();
     await untilReplicas(first, shares);
     // On a starved machine an agent may miss the grace period.
-    if (isFullSize) t.strictSame(await generations(first), before);
+    await t.test('no child was tainted meanwhile', fullSizeOnly, async (t) =>
+      t.strictSame(await generations(first), before),
+    );
     t.strictSame(await podsOfShop(), pods);
   });
 

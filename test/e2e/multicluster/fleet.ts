@@ -6,7 +6,7 @@
 import { json } from 'node:stream/consumers';
 import { type ApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { openRestConnection } from '@flotilla/api-client/rest';
-import { isFullSize, sized } from '@flotilla/base/test/support/test-run';
+import { sized } from '@flotilla/base/test/support/test-run';
 import { socketPath } from '@flotilla/multicluster';
 import { type ControlPlane, adminKubeconfig, startControlPlane } from '../../control-plane/control-plane.ts';
 import { kubeadmConfig } from '../../control-plane/kubeadm-files.ts';
@@ -19,6 +19,14 @@ import type { Teardown } from '../support/cluster.ts';
 
 export const childNames = ['shop', 'laptop', 'real'] as const;
 export type ChildName = (typeof childNames)[number];
+
+const { realNodeCount, serverCount } = sized({
+  small: { realNodeCount: 0, serverCount: 2 },
+  full: { realNodeCount: 1, serverCount: 3 },
+});
+
+/** The children that have a node. */
+export const withPods = childNames.filter((name) => name !== 'real' || realNodeCount > 0);
 
 export interface Site {
   readonly host: Host;
@@ -52,7 +60,7 @@ function siteOf(host: Host, kubeconfig: string): Site {
 export async function startFleet(t: Teardown): Promise<Fleet> {
   const plane = await startControlPlane(t, { store: 'real', apiserver: 'real' });
   const { hosts } = plane;
-  const realNode = isFullSize ? await addRealNode(plane) : plane.host;
+  const realNode = realNodeCount > 0 ? await addRealNode(plane) : plane.host;
   const first = await startServer(t, hosts, 'parent-1', ['init']);
   const joinCommand = await first.sh('flotilla clusters invite');
 
@@ -74,9 +82,9 @@ export async function startFleet(t: Teardown): Promise<Fleet> {
   }
   plane.host.start(['flotilla', 'clusters', 'agent', '--kubeconfig', adminKubeconfig]);
 
-  const others = sized({ small: ['parent-2'], full: ['parent-2', 'parent-3'] }).map(async (name) =>
-    startServer(t, hosts, name, ['join', await createToken(first.machine, 'server')]),
-  );
+  const others = ['parent-2', 'parent-3']
+    .slice(0, serverCount - 1)
+    .map(async (name) => startServer(t, hosts, name, ['join', await createToken(first.machine, 'server')]));
   return { hosts, children, servers: [first, ...(await Promise.all(others))] };
 }
 

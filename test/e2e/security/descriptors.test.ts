@@ -17,7 +17,7 @@ import { text } from 'node:stream/consumers';
 import t from 'tap';
 import { parse, stringify } from 'yaml';
 import { codeOf } from '@flotilla/base';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { stateBaseOfProject } from '../support/project-state.ts';
@@ -27,10 +27,10 @@ import { give, unprivilegedUser } from '../support/unprivileged.ts';
 const all = ['no config', 'single.yaml', 'local.yaml'].flatMap((config) =>
   ['sandbox', 'process'].flatMap((runtime) => ['root', 'an ordinary user'].map((user) => [config, runtime, user])),
 );
-const small = [
-  ['no config', 'sandbox', 'root'],
-  ['single.yaml', 'process', 'an ordinary user'],
-  ['local.yaml', 'sandbox', 'an ordinary user'],
+const inCi = [
+  'no config, sandbox runtime, as root',
+  'single.yaml, process runtime, as an ordinary user',
+  'local.yaml, sandbox runtime, as an ordinary user',
 ];
 
 /** `ls` itself reads the directory through descriptor 3. */
@@ -92,9 +92,10 @@ function openFiles(pid: string): readonly string[] {
 
 const trial = await trySandbox();
 
-for (const [config = '', runtime, userName] of sized({ small, full: all })) {
-  const skip = runtime === 'sandbox' && !trial.works ? `${trial.reason}; ${trial.remedy}` : missingTools('kubectl');
-  await t.test(`${config}, ${runtime} runtime, as ${userName}`, { skip }, async (t) => {
+for (const [config = '', runtime, userName] of all) {
+  const title = `${config}, ${runtime} runtime, as ${userName}`;
+  const missing = runtime === 'sandbox' && !trial.works ? `${trial.reason}; ${trial.remedy}` : missingTools('kubectl');
+  await t.test(title, { skip: fullSizeOnlyUnless(inCi.includes(title)).skip || missing }, async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-fds-'));
     const user = userName === 'root' ? {} : unprivilegedUser(flotillaCommand);
     give(directory, user);

@@ -1,7 +1,7 @@
 /** The promise of `docs/security.md`, under attack by pods that Pod Security `baseline` admits. */
 import { readlinkSync } from 'node:fs';
 import t, { type Test } from 'tap';
-import { fullSizeOnly, isFullSize, sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { delegatedCgroup } from '@flotilla/linux';
 import { withImageTools } from '@flotilla/oci/test/support/image-bench';
 import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
@@ -13,7 +13,7 @@ import { kubectlOutput, pollApi } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { testReclamation } from '../workloads/reclamation.ts';
 import { startMirror, testMirror } from '../workloads/mirror.ts';
-import { type Arena, baselineNamespace, podUntil, pushAttackerImage } from './hostile-pods/arena.ts';
+import { type Arena, type Attack, baselineNamespace, podUntil, pushAttackerImage } from './hostile-pods/arena.ts';
 import { exhaustionAttacks } from './hostile-pods/exhaustion.ts';
 import { readingAttacks, startNeighbor } from './hostile-pods/reading.ts';
 import { checkSecrets } from './hostile-pods/secrets.ts';
@@ -21,12 +21,14 @@ import { checkSecrets } from './hostile-pods/secrets.ts';
 async function attack(t: Test, outside: Arena): Promise<void> {
   const arena = { ...outside, cluster: await baselineNamespace(outside.cluster) };
   const neighbor = await startNeighbor(arena);
-  const attacks = [...exhaustionAttacks, ...readingAttacks]
-    .filter((one) => one.appliesTo?.(arena) ?? true)
-    .filter(({ alsoAgainst = [] }) => sized({ small: ['user', ...alsoAgainst].includes(arena.kind), full: true }));
+  const attacks = [...exhaustionAttacks, ...readingAttacks].filter((one) => one.appliesTo?.(arena) ?? true);
+  const optionsFor = ({ alsoAgainst = [] }: Attack) => ({
+    ...fullSizeOnlyUnless(['user', ...alsoAgainst].includes(arena.kind)),
+    buffered: true,
+  });
   // The evictions take ten seconds, in which the other attacks run.
   t.jobs = 3;
-  await Promise.all(attacks.map(({ name, run }) => t.test(name, { buffered: true }, (t) => run(t, arena))));
+  await Promise.all(attacks.map((one) => t.test(one.name, optionsFor(one), (t) => one.run(t, arena))));
   await t.test('the cluster and the neighbor have survived', async (t) => {
     t.match((await podUntil(arena, neighbor, () => true)).status, { phase: 'Running' });
     t.equal(await kubectlOutput(arena.cluster, 'exec', neighbor, '--', 'cat', '/secret/note'), 'canary-neighbor');
@@ -35,9 +37,10 @@ async function attack(t: Test, outside: Arena): Promise<void> {
       [],
     );
   });
-  if (arena.kind === 'root' && !isFullSize) return;
-  await t.test("Secret volumes lie in memory, and no record on disk holds a Secret's value", (t) =>
-    checkSecrets(t, arena),
+  await t.test(
+    "Secret volumes lie in memory, and no record on disk holds a Secret's value",
+    fullSizeOnlyUnless(arena.kind !== 'root'),
+    (t) => checkSecrets(t, arena),
   );
 }
 
@@ -83,7 +86,7 @@ await t.test('the default cluster of root, with cgroups', { skip: skip || (!isRo
   const cluster = await startCluster(t, { ...shape, keepsRoot: true });
   await attack(t, { cluster, image, kind: 'root', hasCgroups: true });
   await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
-  await t.test('batch pods give way to production', fullSizeOnly, async (t) =>
+  await t.test('batch pods give way to production', async (t) =>
     testReclamation(t, await cluster.createNamespace('reclamation')),
   );
 });

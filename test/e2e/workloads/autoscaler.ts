@@ -4,7 +4,7 @@ import type { Cluster } from '../support/cluster.ts';
 import { apply, kubectlOutput, untilReady } from '../support/objects.ts';
 
 /** Works a little and rests a little: more than a hundredth of a processor on any machine. */
-const work = 'while :; do i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done; sleep 0.2; done';
+const work = 'while :; do i=0; while [ $i -lt 8000 ]; do i=$((i+1)); done; sleep 0.2; done';
 
 const labels = { app: 'web' };
 const deployment = {

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { kubeconfigOf, loadKubeconfig } from '@flotilla/api-client';
-import { fullSizeOnly, isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
-import { exampleManifest, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';
+import { type ClusterShape, exampleManifest, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 import { testAnswers } from './dashboard/answers.ts';
@@ -33,7 +33,7 @@ function startCommand(t: Test, ...args: string[]): () => string {
 t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t) => {
   const cluster = await startCluster(t, {
     ...smallCluster,
-    ...(isFullSize && { processes: 'separate', brains: 3 }),
+    ...sized<ClusterShape>({ small: { processes: 'one', brains: 1 }, full: { processes: 'separate', brains: 3 } }),
     monitorGraceSeconds: 300,
   });
   const dashboard = await openDashboard(t, cluster);

@@ -1,6 +1,6 @@
 /** The add-on `registry`: from `skopeo copy` to a pod. */
 import { join } from 'node:path';
-import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
 import { openBuildah } from '../../build/buildah.ts';
@@ -16,12 +16,7 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
   const [host] = /localhost:\d+/.exec((await cluster.flotilla('addons', 'enable', 'registry')).stdout) ?? [];
   t.has(JSON.parse((await hosting()).stdout), { data: { 'localRegistryHosting.v1': `host: "${host}"\n` } });
   const busybox = await tarOf(busyboxEntries());
-  // The tag `latest` has the pull policy Always, and `dev` has IfNotPresent.
-  for (const [text, tag] of Object.entries({
-    first: 'dev',
-    second: 'dev',
-    ...sized<Record<string, string>>({ small: {}, full: { third: 'latest' } }),
-  })) {
+  async function pushAndRun(t: Test, text: string, tag: string): Promise<void> {
     const name = `${host}/app:${tag}`;
     const layers = [busybox, await tarOf([{ name: 'version', text }])];
     await writeImageArchive(join(cluster.directory, 'app.tar'), [{ name, layers }]);
@@ -29,6 +24,10 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
     t.match(await cluster.shell(`XDG_RUNTIME_DIR=$PWD ${copy}`), { code: 0 });
     t.match(await outputOf(cluster, text, 'cat /version', name), text);
   }
+  // The tag `dev` has the pull policy IfNotPresent, and `latest` has Always.
+  await pushAndRun(t, 'first', 'dev');
+  await pushAndRun(t, 'second', 'dev');
+  await t.test('a pod that always pulls gets the pushed image', fullSizeOnly, (t) => pushAndRun(t, 'third', 'latest'));
 
   const skip = fullSizeOnly.skip || (process.getuid?.() !== 0 && 'needs root') || skipWithout('buildah');
   await t.test('buildah pulls and pushes as root', { skip }, async (t) => {

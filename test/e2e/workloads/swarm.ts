@@ -2,7 +2,7 @@
 import { statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Test } from 'tap';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { type Cluster, runCommand } from '../support/cluster.ts';
 import { dockerAt } from '../support/docker.ts';
@@ -100,67 +100,64 @@ export async function testSwarm(t: Test, cluster: Cluster): Promise<void> {
     t.equal(await docker('service ps shop_my_db -f desired-state=running --format {{.Name}}'), 'shop_my_db.1');
   });
 
-  if (isFullSize)
-    await t.test('the commands wait for their services', async (t) => {
-      t.match(await docker(`service create --name solo -e PAGE=1 -p 80 --replicas 2 ${webImage}`), 'converged');
-      const url = `http://127.0.0.1:${await docker('service inspect solo -f', '{{(index .Endpoint.Ports 0).PublishedPort}}')}`;
-      t.match(await docker('service scale solo=1'), 'converged');
-      await docker('service update --env-add PAGE=2 solo');
-      t.equal(await tryFetchText(url), '2\n');
-      await docker('service rollback solo');
-      t.equal(await tryFetchText(url), '1\n');
-      t.match(
-        await docker(`service create --mode replicated-job --replicas 2 --name job ${webImage} true`),
-        'job complete',
-      );
-      t.match(await docker(`service create --mode global-job --name each ${webImage} true`), 'complete');
-      const [node = ''] = (await docker('node ls -q')).split('\n');
-      await docker(`node update --label-add disk=ssd ${node}`);
-      t.match(
-        await docker(`service create --mode global --constraint node.labels.disk==ssd --name agent ${webImage}`),
-        'converged',
-      );
-      t.match(await docker(`node ps ${node}`), `agent.${node}`);
-      t.match(await docker(`node inspect --pretty ${node}`), 'disk=ssd');
-      t.match(await rejection(`service create -d --name rival -p ${port}:80 ${webImage}`), 'already published');
-      await docker('service rm solo job each agent');
-    });
+  await t.test('the commands wait for their services', fullSizeOnly, async (t) => {
+    t.match(await docker(`service create --name solo -e PAGE=1 -p 80 --replicas 2 ${webImage}`), 'converged');
+    const url = `http://127.0.0.1:${await docker('service inspect solo -f', '{{(index .Endpoint.Ports 0).PublishedPort}}')}`;
+    t.match(await docker('service scale solo=1'), 'converged');
+    await docker('service update --env-add PAGE=2 solo');
+    t.equal(await tryFetchText(url), '2\n');
+    await docker('service rollback solo');
+    t.equal(await tryFetchText(url), '1\n');
+    t.match(
+      await docker(`service create --mode replicated-job --replicas 2 --name job ${webImage} true`),
+      'job complete',
+    );
+    t.match(await docker(`service create --mode global-job --name each ${webImage} true`), 'complete');
+    const [node = ''] = (await docker('node ls -q')).split('\n');
+    await docker(`node update --label-add disk=ssd ${node}`);
+    t.match(
+      await docker(`service create --mode global --constraint node.labels.disk==ssd --name agent ${webImage}`),
+      'converged',
+    );
+    t.match(await docker(`node ps ${node}`), `agent.${node}`);
+    t.match(await docker(`node inspect --pretty ${node}`), 'disk=ssd');
+    t.match(await rejection(`service create -d --name rival -p ${port}:80 ${webImage}`), 'already published');
+    await docker('service rm solo job each agent');
+  });
 
-  if (isFullSize) {
-    await t.test('a service outside of the stack shares its network, secret and config', async (t) => {
-      const script = 'until wget -qO- my_db; do sleep 1; done; cat /run/secrets/shop_word /shop_motd';
-      const shared = '--network shop_default --secret shop_word --config shop_motd --no-healthcheck';
-      await docker(`service create --mode replicated-job --name guest ${shared} ${webImage} sh -c`, script);
-      t.match(await docker('service logs --raw guest'), /rows\nsesame hello$/);
-      const names = (kind: string) => docker(`${kind} ls --format {{.Name}}`);
-      t.same([await names('secret'), await names('config')], ['shop_word', 'shop_motd']);
-      t.same((await names('service')).split('\n'), ['guest', 'shop_front', 'shop_my_db']);
-      await docker('service rm guest');
-    });
+  await t.test('a service outside of the stack shares its network, secret and config', fullSizeOnly, async (t) => {
+    const script = 'until wget -qO- my_db; do sleep 1; done; cat /run/secrets/shop_word /shop_motd';
+    const shared = '--network shop_default --secret shop_word --config shop_motd --no-healthcheck';
+    await docker(`service create --mode replicated-job --name guest ${shared} ${webImage} sh -c`, script);
+    t.match(await docker('service logs --raw guest'), /rows\nsesame hello$/);
+    const names = (kind: string) => docker(`${kind} ls --format {{.Name}}`);
+    t.same([await names('secret'), await names('config')], ['shop_word', 'shop_motd']);
+    t.same((await names('service')).split('\n'), ['guest', 'shop_front', 'shop_my_db']);
+    await docker('service rm guest');
+  });
 
-    await t.test("the socket has the rights of its kubeconfig's user", async (t) => {
-      const kubeconfig = join(directory, 'viewer.json');
-      await kubectlOutput(cluster, 'create', 'serviceaccount', 'viewer');
-      const subject = `--serviceaccount=${cluster.namespace}:viewer`;
-      await kubectlOutput(cluster, 'create', 'rolebinding', '-n', 'swarm', 'viewer', '--clusterrole=view', subject);
-      const token = (await kubectlOutput(cluster, 'create', 'token', 'viewer')).trim();
-      const config = JSON.parse(
-        await kubectlOutput(cluster, 'config', 'view', '--flatten', '--minify', '-o', 'json'),
-      ) as {
-        users: { name: string }[];
-      };
-      writeFileSync(
-        kubeconfig,
-        JSON.stringify({ ...config, users: config.users.map(({ name }) => ({ name, user: { token } })) }),
-      );
-      const printed = await cluster.flotilla('docker-env', '--kubeconfig', kubeconfig);
-      t.teardown(() => cluster.flotilla('docker-env', '--kubeconfig', kubeconfig, '--stop'));
-      const viewer = dockerAt(printed.stdout + printed.stderr, run);
-      t.match(await viewer('stack ls'), 'shop');
-      for (const command of ['service rm shop_front', 'secret ls'])
-        t.match((await viewer.attempt(command)).stderr, /forbidden/, command);
-    });
-  }
+  await t.test("the socket has the rights of its kubeconfig's user", async (t) => {
+    const kubeconfig = join(directory, 'viewer.json');
+    await kubectlOutput(cluster, 'create', 'serviceaccount', 'viewer');
+    const subject = `--serviceaccount=${cluster.namespace}:viewer`;
+    await kubectlOutput(cluster, 'create', 'rolebinding', '-n', 'swarm', 'viewer', '--clusterrole=view', subject);
+    const token = (await kubectlOutput(cluster, 'create', 'token', 'viewer')).trim();
+    const config = JSON.parse(
+      await kubectlOutput(cluster, 'config', 'view', '--flatten', '--minify', '-o', 'json'),
+    ) as {
+      users: { name: string }[];
+    };
+    writeFileSync(
+      kubeconfig,
+      JSON.stringify({ ...config, users: config.users.map(({ name }) => ({ name, user: { token } })) }),
+    );
+    const printed = await cluster.flotilla('docker-env', '--kubeconfig', kubeconfig);
+    t.teardown(() => cluster.flotilla('docker-env', '--kubeconfig', kubeconfig, '--stop'));
+    const viewer = dockerAt(printed.stdout + printed.stderr, run);
+    t.match(await viewer('stack ls'), 'shop');
+    for (const command of ['service rm shop_front', 'secret ls'])
+      t.match((await viewer.attempt(command)).stderr, /forbidden/, command);
+  });
 
   await t.test('removing the stack leaves only its volume', async (t) => {
     await docker('stack rm --detach=false shop');

@@ -2,7 +2,7 @@
  * Compares the API server's CPU time for N and for 8 N items, through its REST port. Each list and map of each kind is written with valid
  * and with invalid items. At the first place of each field, it also takes all other shapes and all operations.
  */
-import { sampled, seed } from '@flotilla/base/test/support/test-run';
+import { sampled, sampledTests, seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { findExcessGrowth } from '../measure.ts';
 import type { GeneratedShape } from '../shapes.ts';
@@ -64,16 +64,20 @@ function operationsOf(shape: GeneratedShape, subject: Subject, index: number): r
 /** N for a shape with one collection. With fewer items, the fixed cost of a request hides a cheap quadratic loop. */
 const itemsPerObject = Number(process.env['ITEMS'] ?? 250);
 
-for (const kind of sampled(writtenKinds, 9)) {
-  t.test(`the time grows about linearly for the lists and maps of ${kind.apiVersion} ${kind.kind}`, async (t) => {
-    const problems: string[] = [];
-    for (const [index, shape] of sampled(shapesFor(kind), 29).entries()) {
-      const size = Math.max(2, Math.round(itemsPerObject / shape.parts.length ** 0.75));
-      for (const subject of subjectsOf(shape))
-        problems.push(...(await problemsOf(subject, operationsOf(shape, subject, index), size)));
-    }
-    t.same(problems, []);
-  });
+for (const [kind, sample] of sampledTests(writtenKinds, 9)) {
+  t.test(
+    `the time grows about linearly for the lists and maps of ${kind.apiVersion} ${kind.kind}`,
+    sample,
+    async (t) => {
+      const problems: string[] = [];
+      for (const [index, shape] of sampled(shapesFor(kind), 29).entries()) {
+        const size = Math.max(2, Math.round(itemsPerObject / shape.parts.length ** 0.75));
+        for (const subject of subjectsOf(shape))
+          problems.push(...(await problemsOf(subject, operationsOf(shape, subject, index), size)));
+      }
+      t.same(problems, []);
+    },
+  );
 }
 
 t.test('many of the requests were accepted, so they passed through all of the server', (t) => {

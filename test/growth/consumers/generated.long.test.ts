@@ -4,7 +4,7 @@
  */
 import type { Kind, KubeObject } from '@flotilla/api';
 import { memoized } from '@flotilla/base';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampled, sampledTests } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { admitObject, growObject } from '../grow-object.ts';
 import { type GeneratedShape, generateShapes } from '../shapes.ts';
@@ -56,8 +56,8 @@ for (const consumer of consumers) {
 // Tenants write namespaced kinds, so those come first.
 const ordered = [...subjects].sort(([, a], [, b]) => Number(b.kind.namespaced) - Number(a.kind.namespaced));
 
-for (const [name, subject] of sampled(ordered, 8)) {
-  await t.test(`the work on a ${name} grows linearly with each of its lists and maps`, async (t) => {
+for (const [[name, subject], sample] of sampledTests(ordered, 8)) {
+  await t.test(`the work on a ${name} grows linearly with each of its lists and maps`, sample, async (t) => {
     const base = baseOf(subject.kind, subject);
     t.same(admitObject(subject.kind, base as KubeObject).errors, [], 'the small object is valid');
     const shapes = generateShapes(subject.kind, { base }).filter((shape) => isChosen(shape, subject.kind));

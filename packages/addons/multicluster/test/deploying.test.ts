@@ -10,7 +10,7 @@ import {
   secrets,
   serviceUnavailable,
 } from '@flotilla/api';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { managedClusters } from '@flotilla/multicluster';
 import {
   bases,
@@ -267,18 +267,26 @@ t.test('what a child cannot deploy is told in the Subscription', async (t) => {
   t.match(await condition(), { message: 'nor the repo that it is sent to' });
 });
 
-t.test('no object grows until it cannot be stored', async (t) => {
-  const { subscribe, server, status } = await startFleet(t);
-  let largest = 0;
-  server.intercept = ({ body = '' }) => void (largest = Math.max(largest, JSON.stringify(body).length));
-  const count = sized({ small: 3, full: 500 });
-  await subscribe(
-    Array.from({ length: count }, (_, i) => configMap({ text: 'x'.repeat(i < 2 ? 1_040_000 : 1) }, `part-${i}`)),
+for (const [count, leftOut] of [
+  [3, []],
+  [500, ['feedStatusDetails']],
+] as const) {
+  t.test(
+    `with ${count} feeds no object grows until it cannot be stored`,
+    fullSizeOnlyUnless(count === 3),
+    async (t) => {
+      const { subscribe, server, status } = await startFleet(t);
+      let largest = 0;
+      server.intercept = ({ body = '' }) => void (largest = Math.max(largest, JSON.stringify(body).length));
+      await subscribe(
+        Array.from({ length: count }, (_, i) => configMap({ text: 'x'.repeat(i < 2 ? 1_040_000 : 1) }, `part-${i}`)),
+      );
+      const { completedReleases, omitted = [] } = (await status()) ?? {};
+      t.strictSame([completedReleases, omitted], [3 * count, leftOut]);
+      t.ok(largest < 1.5 * 2 ** 20);
+    },
   );
-  const { completedReleases, omitted = [] } = (await status()) ?? {};
-  t.strictSame([completedReleases, omitted], [3 * count, sized({ small: [], full: ['feedStatusDetails'] })]);
-  t.ok(largest < 1.5 * 2 ** 20);
-});
+}
 
 t.test("a namespace can't fill the store with copies of its templates", async (t) => {
   const { subscribe, apply, condition, parent } = await startFleet(t);

@@ -1,4 +1,4 @@
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/test/support/compliance';
 import { openInheritableFiles } from './support/leaked-descriptors.ts';
@@ -12,14 +12,16 @@ const runsAgain = isRoot && whereAllowed.skip === false;
 
 await openInheritableFiles(t);
 // At the small size root runs only the ordinary user's pass.
-if (isFullSize || !runsAgain)
+const skip = whereAllowed.skip || fullSizeOnlyUnless(!runsAgain).skip;
+await t.test(isRoot ? 'as root' : 'as this user', { skip }, async (t) => {
   runtimeCompliance({
-    register: (sentence, run) => void t.test(`the sandbox runtime: ${sentence}`, whereAllowed, run),
+    register: (sentence, run) => void t.test(`the sandbox runtime: ${sentence}`, run),
     open: openSandboxBench,
     shell: (program) => ['/bin/sh', '-c', program],
     greeter: (port) => ['node', '-e', greeter(port)],
     otherUser: { uid: 1234, gid: 1235 },
     isolates: true,
   });
+});
 
 if (runsAgain) await runAgain(import.meta.url, plainUser());

@@ -1,6 +1,6 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampledTests } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import type { ContainerConfig, RuntimeNotice } from '@flotilla/cri';
 import { openImageLibrary } from '@flotilla/oci';
@@ -364,7 +364,11 @@ if (isRoot && withAll.skip === false && !isCopying) {
     become: ['unshare', '--mount', 'sh', '-c', overlay, 'sh'],
     env: { FLOTILLA_TEST_COPYING: 'yes' },
   };
-  for (const run of sampled([plainUser(), userWithRange(), copying], 3)) {
-    await runAgain(import.meta.url, { ...run, env: { ...run.env, FLOTILLA_TEST_ARCHIVES: archives } });
+  for (const [run, { skip }] of sampledTests([plainUser(), userWithRange(), copying], 3)) {
+    await runAgain(import.meta.url, {
+      ...run,
+      skip: skip || run.skip,
+      env: { ...run.env, FLOTILLA_TEST_ARCHIVES: archives },
+    });
   }
 }

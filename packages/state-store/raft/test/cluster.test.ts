@@ -61,6 +61,7 @@ for (const [size, newcomers, events] of [
     const { failures, marks } = runAll({ size, newcomers, events });
     t.strictSame(failures.slice(0, 5), []);
     if (process.env['MARKS'] === '1') t.comment(Object.fromEntries(marks));
+    // oxlint-disable-next-line flotilla/no-hidden-scenario -- only the replay of a failure has a single seed
     if (seedCount > 1) {
       for (const mark of newcomers > 0 ? [...reached, ...reachedByChanges] : reached)
         t.ok((marks.get(mark) ?? 0) > 0, `some run reaches: ${mark}`);

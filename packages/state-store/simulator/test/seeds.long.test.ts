@@ -1,4 +1,4 @@
-import { isFullSize, seed, sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testSeeds } from './support/run-seeds.ts';
 
@@ -9,9 +9,7 @@ t.test(`${mustCount} more seeds that count keep every promise`, async (t) => {
 });
 
 // Some marks are rare: it takes hundreds of seeds to reach them all, and fresh ones could miss one by chance.
-if (isFullSize) {
-  t.test('the first 300 seeds keep every promise, and reach every mark', async (t) => {
-    const marks = await testSeeds(t, { from: 1, mustCount, threads });
-    t.same(marks.missed, []);
-  });
-}
+t.test('the first 300 seeds keep every promise, and reach every mark', fullSizeOnly, async (t) => {
+  const marks = await testSeeds(t, { from: 1, mustCount, threads });
+  t.same(marks.missed, []);
+});

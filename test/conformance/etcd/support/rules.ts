@@ -4,7 +4,7 @@
  * is one of what we do otherwise on purpose.
  */
 import { readFileSync } from 'node:fs';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { RpcError } from '@flotilla/wire';
 import { type Client, connect } from './client.ts';
@@ -59,8 +59,8 @@ export function conformance(
   });
   if (kinds === serverKinds && !hasEtcd) t.test(`${service}: etcd`, { skip: 'etcd is not installed' }, () => undefined);
   // Three members have all that one has.
-  for (const kind of kinds === serverKinds && !isFullSize ? kinds.slice(1) : kinds) {
-    t.test(`${service}: ${kind.name}`, async (t) => {
+  for (const kind of kinds) {
+    t.test(`${service}: ${kind.name}`, fullSizeOnlyUnless(kind !== serverKinds[0]), async (t) => {
       const server = await kind.start(flags);
       const clients = server.targets.map((target) => connect(target, flags.tls));
       try {

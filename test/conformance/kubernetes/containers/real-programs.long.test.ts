@@ -1,7 +1,7 @@
 /** Programs from Debian's and conda-forge's packages run from images, in the sandbox of an ordinary user. */
 import { join } from 'node:path';
 import t from 'tap';
-import { sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import {
   type LayerEntry,
   buildImage,
@@ -31,10 +31,9 @@ const restricted = {
   seccompProfile: { type: 'RuntimeDefault' },
 };
 
-const skip = sized({
-  small: 'builds large images: make test-long',
-  full: missingTools('kubectl', 'nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap'),
-});
+// The images of PostgreSQL, MongoDB and a JVM have several hundred MB.
+const skip =
+  fullSizeOnly.skip || missingTools('kubectl', 'nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap');
 
 await t.test('real programs run in the pods of an ordinary user', { skip }, async (t) => {
   const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, runtime: 'sandbox' });

@@ -1,6 +1,6 @@
 /** Every rule of this folder, on each runtime that can: one cluster a runtime. The small size has a sample, most of it on the default runtime. */
 import t from 'tap';
-import { fullSizeOnly, sampled } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly, sampledTests } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import { testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
@@ -32,9 +32,10 @@ for (const runtime of ['process', 'sandbox', 'containerd'] as const) {
         ? { cluster: await startContainerdCluster(t), image: testImage }
         : { cluster: await startCluster(t, { ...smallCluster, runtime }), image: 'none' };
     const own = rules.filter(({ name, on }) => (on?.includes(runtime) ?? true) && new RegExp(chosenRule).test(name));
+    const step = runtime === 'sandbox' ? 3 : 8;
     await Promise.all(
-      (chosenRule === '' ? sampled(own, runtime === 'sandbox' ? 3 : 8) : own).map((rule) =>
-        t.test(rule.name, { buffered: true }, (t) => checkRule(t, rule, { ...bench, kubectl: 'kubectl' })),
+      sampledTests(own, chosenRule === '' ? step : 1).map(([rule, sample]) =>
+        t.test(rule.name, { ...sample, buffered: true }, (t) => checkRule(t, rule, { ...bench, kubectl: 'kubectl' })),
       ),
     );
   });

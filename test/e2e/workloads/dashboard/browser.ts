@@ -1,7 +1,7 @@
 /** Chromium on the dashboard of a cluster. With PICTURES=DIRECTORY, `fitsScreens` keeps a screenshot of each page. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { type Locator, type Page, chromium } from 'playwright-core';
 import type { Test } from 'tap';
 import { type Cluster, runCommand } from '../../support/cluster.ts';
@@ -76,10 +76,15 @@ export async function shows(t: Test, place: Locator, text: string | RegExp): Pro
 /** Resizing is costly, so the small size checks only the overview. */
 export async function fitsScreens(t: Test, page: Page, name: string): Promise<void> {
   const directory = process.env['PICTURES'];
-  if (!directory && !isFullSize && name !== 'overview') return;
-  for (const width of [390, 1280]) {
-    await page.setViewportSize({ width, height: 800 });
-    t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, `${name} fits ${width} pixels`);
-    if (directory) await page.screenshot({ path: join(directory, `${name}-${width}.png`) });
-  }
+  await t.test(
+    'the page fits a phone and a laptop',
+    fullSizeOnlyUnless(name === 'overview' || directory !== undefined),
+    async (t) => {
+      for (const width of [390, 1280]) {
+        await page.setViewportSize({ width, height: 800 });
+        t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, `${name} fits ${width} pixels`);
+        if (directory) await page.screenshot({ path: join(directory, `${name}-${width}.png`) });
+      }
+    },
+  );
 }

@@ -1,6 +1,6 @@
 /** kubectl uses our OpenAPI documents (old ones use v2) to validate, to compute patches and to explain. */
-import { sized } from '@flotilla/base/test/support/test-run';
-import t from 'tap';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import t, { type Test } from 'tap';
 import { parseJson, startCluster } from '../support/cluster.ts';
 import { type Kubectl, createKubectl, hasKubectl, kubectlBinaries } from '../support/kubectl.ts';
 
@@ -27,16 +27,18 @@ spec:
 const before = manifest('{name: KEPT, value: "1"}, {name: GONE, value: "1"}', '{name: http, containerPort: 80}');
 const after = manifest('{name: KEPT, value: "2"}', '{name: http, containerPort: 80}, {name: more, containerPort: 81}');
 
-for (const binary of sized({ small: kubectlBinaries().slice(0, 1), full: kubectlBinaries() })) {
-  void t.test(binary, async (t) => {
-    const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, cluster.admin, binary);
-    t.teardown(() => kubectl.remove());
-    await appliesChanges(t, kubectl);
-    await explains(t, kubectl);
-  });
+async function checkKubectl(t: Test, binary: string): Promise<void> {
+  const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, cluster.admin, binary);
+  t.teardown(() => kubectl.remove());
+  await appliesChanges(t, kubectl);
+  await explains(t, kubectl);
 }
 
-type Test = Pick<typeof t, 'equal' | 'match' | 'not'>;
+const [usual = 'kubectl', ...otherReleases] = kubectlBinaries();
+void t.test(usual, (t) => checkKubectl(t, usual));
+void t.test('the other releases of kubectl on this machine', fullSizeOnly, async (t) => {
+  for (const binary of otherReleases) await t.test(binary, (t) => checkKubectl(t, binary));
+});
 
 async function appliesChanges(t: Test, kubectl: Kubectl): Promise<void> {
   const apply = (text: string) => kubectl.run(['apply', '-f', '-'], text);

@@ -2,7 +2,7 @@
 // First, so that it counts all that is loaded after it.
 import '../support/work.ts';
 import { kinds } from '@flotilla/api';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampledTests } from '@flotilla/base/test/support/test-run';
 import { testGrowth } from '../support/kind-growth.ts';
 
-testGrowth(sampled(kinds, 24));
+for (const [kind, sample] of sampledTests(kinds, 24)) testGrowth(kind, sample);

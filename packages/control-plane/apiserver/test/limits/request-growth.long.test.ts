@@ -1,6 +1,6 @@
 /** Four times the request, at most about four times the work, whatever the request holds. Each kind: `kind-growth.long.test.ts`. */
 // First, so that it counts all that is loaded after it.
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampledTests } from '@flotilla/base/test/support/test-run';
 import '../support/work.ts';
 import { decodeBody, kinds } from '@flotilla/api';
 import t from 'tap';
@@ -8,7 +8,7 @@ import { readObject } from '../../dist/http/body.js';
 import { growth } from '../support/growth.ts';
 import { patch, testGrowth } from '../support/kind-growth.ts';
 
-testGrowth(kinds.filter(({ kind }) => kind === 'ConfigMap' || kind === 'Pod'));
+for (const kind of kinds.filter(({ kind }) => kind === 'ConfigMap' || kind === 'Pod')) testGrowth(kind);
 
 /** The parts of a strategic merge patch, of a merge patch and of a JSON patch that change lists and maps one by one. */
 const patches = {
@@ -49,8 +49,8 @@ const patches = {
 
 const pods = kinds.find(({ kind }) => kind === 'Pod');
 
-for (const [name, { form, bodyOf }] of sampled(Object.entries(patches), 2)) {
-  t.test(`a patch with ${name}`, async (t) => {
+for (const [[name, { form, bodyOf }], sample] of sampledTests(Object.entries(patches), 2)) {
+  t.test(`a patch with ${name}`, sample, async (t) => {
     if (!pods) return t.fail('no pods');
     const inputOf = (size: number) => ({
       current: {
@@ -154,8 +154,8 @@ const protobufBodies = {
     Buffer.concat([protobufBody('Pod', Buffer.alloc(0)), times(size, () => field(1, field(2, 'Pod')))]),
 } satisfies Record<string, (size: number) => Buffer>;
 
-for (const [name, bodyOf] of sampled(Object.entries(protobufBodies), 2)) {
-  t.test(`protobuf: ${name}`, async (t) => {
+for (const [[name, bodyOf], sample] of sampledTests(Object.entries(protobufBodies), 2)) {
+  t.test(`protobuf: ${name}`, sample, async (t) => {
     t.same(await growth(2_000, bodyOf, readProtobuf), []);
   });
 }
@@ -171,8 +171,8 @@ const yamlBodies = {
 const readYaml = (text: string): Promise<string> =>
   readObject('application/yaml', () => Promise.resolve(Buffer.from(text)));
 
-for (const [name, bodyOf] of sampled(Object.entries(yamlBodies), 2)) {
-  t.test(`YAML: ${name}`, async (t) => {
+for (const [[name, bodyOf], sample] of sampledTests(Object.entries(yamlBodies), 2)) {
+  t.test(`YAML: ${name}`, sample, async (t) => {
     t.same(await growth(2_000, bodyOf, readYaml), []);
   });
 }

@@ -8,6 +8,7 @@ import {
   patchObject,
   tableOf,
 } from '@flotilla/api';
+import type { SkipOption } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { growth } from './growth.ts';
 
@@ -89,11 +90,9 @@ export function patch(
   return patchObject({ type: kind, current, contentType, body, fieldValidation: 'Warn' }).object;
 }
 
-export function testGrowth(kinds: readonly Kind[]): void {
-  for (const kind of kinds) {
-    t.test(`a ${kind.kind} with long lists and maps everywhere`, async (t) => {
-      const textOf = (size: number): string => JSON.stringify(wideObject(kind, size));
-      t.same(await growth(64, textOf, (text) => write(kind, text)), []);
-    });
-  }
+export function testGrowth(kind: Kind, options?: SkipOption): void {
+  t.test(`a ${kind.kind} with long lists and maps everywhere`, { ...options }, async (t) => {
+    const textOf = (size: number): string => JSON.stringify(wideObject(kind, size));
+    t.same(await growth(64, textOf, (text) => write(kind, text)), []);
+  });
 }

@@ -1,13 +1,19 @@
-/** The size and the seed of this test run. Every test takes them from here. */
+/**
+ * The size and the seed of this test run. Every test takes them from here.
+ *
+ * A size may shrink in CI, but a scenario either runs or shows as a skip. So this module does not say which size it is, and the lint
+ * rule `no-hidden-scenario` refuses the ways to find out.
+ */
 
-export const isFullSize = process.env['SIZE'] === 'full';
+// oxlint-disable-next-line flotilla/no-hidden-scenario -- this is the one place that reads the size
+const isFull = process.env['SIZE'] === 'full';
 
 /**
- * Picks the size of a test: a number of rounds, kills or seeds, or a list of cases. `make test` and CI use the small one, which must
- * still be able to fail. `make test-long` uses the full one, as does `SIZE=full`.
+ * Picks the size of a test: a number of rounds, kills or seeds, or the shape of a cluster. `make test` and CI use the small one, which
+ * must still be able to fail. `make test-long` uses the full one, as does `SIZE=full`.
  */
 export function sized<T>({ small, full }: { readonly small: T; readonly full: T }): T {
-  return isFullSize ? full : small;
+  return isFull ? full : small;
 }
 
 /**
@@ -16,13 +22,30 @@ export function sized<T>({ small, full }: { readonly small: T; readonly full: T 
  */
 export const seed = Number(process.env['SEED'] ?? 1);
 
-/** All cases at the full size. At the small size every `step`th one, beginning where the seed says. */
-export function sampled<T>(cases: readonly T[], step: number): readonly T[] {
-  return sized({ small: cases.filter((_, i) => i % step === seed % step), full: cases });
+/** tap's options, as far as they say whether a test runs. */
+export interface SkipOption {
+  readonly skip: string | false;
 }
 
 /**
- * tap's options for a costly variant of what the rest of its file tests: another user or runtime, a further fault. CI accepts the skip only
- * in the files that `test/runner/allowed-skips.ts` names.
+ * tap's options for a costly variant of a scenario that CI runs: another user or runtime, a further fault. CI accepts the skip only if
+ * `test/runner/allowed-skips.ts` has the title.
  */
-export const fullSizeOnly = { skip: !isFullSize && 'runs at the full size: make test-long' } as const;
+export const fullSizeOnly: SkipOption = { skip: !isFull && 'runs at the full size: make test-long' };
+
+/** {@link fullSizeOnly} for all rows of a table but those that CI runs. */
+export function fullSizeOnlyUnless(runsInCi: boolean): SkipOption {
+  return runsInCi ? { skip: false } : fullSizeOnly;
+}
+
+const isInSample = (index: number, step: number): boolean => isFull || index % step === seed % step;
+
+/** The inputs of one scenario: all at the full size, and at the small size every `step`th one, beginning where the seed says. */
+export function sampled<T>(inputs: readonly T[], step: number): readonly T[] {
+  return inputs.filter((_, index) => isInSample(index, step));
+}
+
+/** Like {@link sampled}, for cases that each get a test of their own. Returns all, each with tap's options that skip it outside the sample. */
+export function sampledTests<T>(cases: readonly T[], step: number): readonly (readonly [T, SkipOption])[] {
+  return cases.map((one, index) => [one, { skip: !isInSample(index, step) && 'not in the sample: make test-long' }]);
+}

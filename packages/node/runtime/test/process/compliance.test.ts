@@ -1,4 +1,4 @@
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/test/support/compliance';
 import { openInheritableFiles } from '../support/leaked-descriptors.ts';
@@ -30,4 +30,7 @@ runtimeCompliance({
   otherUser: isRoot ? { uid: 65_534, gid: 65_533 } : undefined,
 });
 
-if (isRoot && isFullSize) await runAgain(import.meta.url, plainUser());
+if (isRoot) {
+  const user = plainUser();
+  await runAgain(import.meta.url, { ...user, skip: fullSizeOnly.skip || user.skip });
+}

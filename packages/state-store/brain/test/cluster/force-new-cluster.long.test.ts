@@ -1,7 +1,7 @@
 /** `--force-new-cluster`: the last member of a dead cluster goes on alone, with all that it has. As real processes. */
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampledTests } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { OperatingError } from '@flotilla/base';
 import { type Files, brainSettings, createSystemFiles, startBrain } from '@flotilla/brain';
@@ -104,9 +104,9 @@ async function write({ client }: Started): Promise<void> {
   await client.kv.DeleteRange({ key: key('k3') });
 }
 
-for (const options of sampled([{}, { 'snapshot-count': 5, 'snapshot-catchup-entries': 2 }], 2)) {
+for (const [options, sample] of sampledTests([{}, { 'snapshot-count': 5, 'snapshot-catchup-entries': 2 }], 2)) {
   const how = 'snapshot-count' in options ? 'with a short log' : 'with the whole log';
-  t.test(`a survivor of three goes on alone, ${how}: keys, revisions, leases and ids stay`, async (t) => {
+  t.test(`a survivor of three goes on alone, ${how}: keys, revisions, leases and ids stay`, sample, async (t) => {
     const plan = await planCluster(3, options);
     t.teardown(plan.clean);
     const cluster = await started(t, ...plan.members);

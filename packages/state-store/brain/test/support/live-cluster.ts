@@ -1,6 +1,6 @@
 /** A cluster of real processes whose members come and go, and clients that write to it all the while. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { isFullSize } from '@flotilla/base/test/support/test-run';
+import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { BrainOptionValues } from '@flotilla/brain';
 import { fromUnsignedId, openChannel, toId, largestMessageBytes } from '@flotilla/wire';
@@ -142,6 +142,7 @@ export async function openLive(t: Test, size: number, options: Partial<BrainOpti
 /** Writes through whoever answers, and remembers what was acknowledged. */
 export function startWriting(t: Test, live: LiveCluster): { readonly acknowledged: string[]; stop(): Promise<void> } {
   const acknowledged: string[] = [];
+  const pauseMs = sized({ small: 5, full: 0 });
   let isOver = false;
   const write = async (worker: number): Promise<void> => {
     for (let i = 0; !isOver; i++) {
@@ -151,7 +152,7 @@ export function startWriting(t: Test, live: LiveCluster): { readonly acknowledge
         await members[(worker + i) % members.length]?.client.kv.Put({ key: key(name) }, { timeoutMs: 3000 });
         acknowledged.push(name);
         // Without a pause the writers take both cores, also while members start.
-        if (!isFullSize) await delay(5);
+        if (pauseMs > 0) await delay(pauseMs);
       } catch {
         // Not acknowledged: it may or may not be there.
         await delay(10);

@@ -1,0 +1,73 @@
+/** The lint rule `no-hidden-scenario`, as oxlint applies it. */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import * as testRun from '@flotilla/base/test/support/test-run';
+import t from 'tap';
+import { root } from './runner/suites.ts';
+
+const refused = {
+  'an exported flag for the size': 'export const isFullSize = true;',
+  'an imported flag for the size': "import { isFullSize } from './test-run.ts';",
+  'reading the variable': "const isFull = process.env['SIZE'] === 'full';",
+  'reading the variable as a property': 'const size = process.env.SIZE;',
+  'destructuring the variable': 'const { SIZE } = process.env;',
+  'a sized boolean': 'const isFull = sized({ small: false, full: true });',
+  'an empty list at the small size': 'const cases = sized({ small: [], full: all });',
+  'no rounds at the small size': 'const rounds = sized({ small: 0, full: 9 });',
+  'a sized function': "t.test('a', sized({ small: () => one(), full: () => all() }));",
+  'a sized list of scenarios': "for (const name of sized({ small: ['a'], full: ['a', 'b'] })) t.test(name, run);",
+  'such a list in a variable':
+    'const names = sized({ small: some, full: all }); names.map((name) => t.test(name, run));',
+  'a sample of scenarios': 'for (const one of sampled(cases, 3)) await testCase(t, one);',
+  'a scenario that depends on a size': "const n = sized({ small: 1, full: 3 }); if (n > 1) t.test('a', run);",
+  'an assertion that depends on a size': 'sized({ small: 1, full: 3 }) > 1 && t.equal(a, b);',
+  'an early return at the small size': 'function run() { if (fullSizeOnly.skip) return; more(); }',
+  'a scenario that needs a program': "if (!missingTools('nft')) t.test('a', run);",
+  'an early return without a program': "const skip = skipWithout('helm'); function run() { if (skip) return; more(); }",
+};
+
+const accepted = {
+  'a number of rounds': 'for (let round = 0; round < sized({ small: 1, full: 9 }); round++) t.equal(a, b);',
+  'a sample of inputs': 'for (const input of sampled(inputs, 3)) t.equal(parse(input), input);',
+  'a sample whose other tests are skips':
+    'for (const [one, options] of sampledTests(cases, 3)) t.test(one, options, run);',
+  'a skip at the small size': "t.test('a', { skip: fullSizeOnly.skip || missingTools('nft') }, run);",
+  'a missing program that prints a skip':
+    "const missing = missingTools('nft'); if (missing) t.plan(0, missing); else t.test('a', run);",
+  'a cluster of a certain size':
+    "const cluster = await start(sized({ small: 1, full: 3 })); if (cluster.isUp) t.test('a', run);",
+};
+
+/** Returns the indexes of the programs that the rule reports. */
+function findRefused(programs: readonly string[]): ReadonlySet<number> {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-lint-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const config = { jsPlugins: [join(root, 'test/lint-rules.js')], rules: { 'flotilla/no-hidden-scenario': 'error' } };
+  writeFileSync(join(directory, '.oxlintrc.json'), JSON.stringify(config));
+  for (const [index, program] of programs.entries()) writeFileSync(join(directory, `${index}.ts`), program);
+  const { stdout } = spawnSync(join(root, 'node_modules/.bin/oxlint'), ['--format=json'], {
+    cwd: directory,
+    encoding: 'utf8',
+  });
+  const { diagnostics } = JSON.parse(stdout) as { diagnostics: { code?: string; filename: string }[] };
+  const reported = diagnostics.filter(({ code }) => code === 'flotilla(no-hidden-scenario)');
+  return new Set(reported.map(({ filename }) => Number(basename(filename, '.ts'))));
+}
+
+t.test('the rule refuses each way to hide a scenario, and accepts sizes and skips', async (t) => {
+  const cases = Object.entries({ ...refused, ...accepted });
+  const found = findRefused(cases.map(([, program]) => program));
+  t.strictSame(
+    cases.filter((_, index) => found.has(index)).map(([title]) => title),
+    Object.keys(refused),
+  );
+});
+
+t.test('the module of sizes exports no flag under another name', async (t) => {
+  t.strictSame(
+    Object.entries(testRun).filter(([, value]) => typeof value === 'boolean'),
+    [],
+  );
+});

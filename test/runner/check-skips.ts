@@ -1,0 +1,51 @@
+/** Compares the skips of a test file with the list of `allowed-skips.ts`. */
+import { allowedSkips, sampledFiles } from './allowed-skips.ts';
+import type { Skip } from './run-file.ts';
+
+const sampleReason = 'not in the sample: make test-long';
+
+export const pathEndsWith = (file: string, end: string): boolean => `/${file}`.endsWith(`/${end}`);
+
+interface Entry {
+  readonly description: string;
+  readonly dependsOnMachine: boolean;
+  covers(skip: Skip): boolean;
+}
+
+function findEntries(file: string): readonly Entry[] {
+  const named = allowedSkips.flatMap(({ reason, tests, dependsOnMachine = false }) =>
+    Object.entries(tests)
+      .flatMap(([end, titles]) => (pathEndsWith(file, end) ? titles : []))
+      .map((title) => ({
+        description: title,
+        dependsOnMachine,
+        covers: (skip: Skip) => skip.reason === reason && ` > ${skip.test}`.endsWith(` > ${title}`),
+      })),
+  );
+  if (!sampledFiles.some((end) => pathEndsWith(file, end))) return named;
+  const covers = ({ reason }: Skip): boolean => reason === sampleReason;
+  return [...named, { description: 'the cases outside its sample', dependsOnMachine: false, covers }];
+}
+
+/** Returns a failure for each skip that the list does not name. */
+export function findUnlistedSkips(file: string, skips: readonly Skip[]): readonly string[] {
+  const entries = findEntries(file);
+  return skips
+    .filter((skip) => !entries.some((entry) => entry.covers(skip)))
+    .map(({ test, reason }) => `skip "${reason}" is not in test/runner/allowed-skips.ts: ${test || 'the whole file'}`);
+}
+
+/** Returns a failure for each entry of the list that did not skip. The file must have run to its end, at the small size. */
+export function findStaleEntries(file: string, skips: readonly Skip[]): readonly string[] {
+  return findEntries(file)
+    .filter((entry) => !entry.dependsOnMachine && !skips.some((skip) => entry.covers(skip)))
+    .map(({ description }) => `test/runner/allowed-skips.ts lists a skip that did not happen: ${description}`);
+}
+
+/** Returns the summary's lines for the skips of a file: one for each scenario, and one for all cases outside a sample. */
+export function describeSkips(skips: readonly Skip[]): readonly string[] {
+  const named = skips.filter(({ reason }) => reason !== sampleReason);
+  const lines = named.map(({ test, reason }) => `${test || 'the whole file'} # ${reason || 'no reason'}`);
+  const unsampled = skips.length - named.length;
+  return unsampled === 0 ? lines : [...lines, `${unsampled} cases # ${sampleReason}`];
+}
