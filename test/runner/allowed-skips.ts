@@ -27,7 +27,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'multicluster/test/deploying.test.ts': ['with 500 feeds no object grows until it cannot be stored'],
       'kubectl-openapi.test.ts': ['the other releases of kubectl on this machine'],
       'containerd-runtime.long.test.ts': ['a containerd that was killed comes back to its pods, and the kubelet to it'],
-      'runtime-compliance.long.test.ts': ['as a user without others'],
+      'runtime/test/process/compliance.test.ts': ['as a user without others'],
       'sandbox-compliance.long.test.ts': ['as root'],
       'cli/test/up.long.test.ts': [
         'the commands that up suggests work as printed, with --detach and --state-dir',
