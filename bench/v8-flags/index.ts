@@ -13,22 +13,16 @@ import { type Figure, type Workload, controlPlaneRollout, kubeletBurst, puts } f
 const experiments: Readonly<Record<string, { readonly workload: Workload; readonly flags: readonly string[] }>> = {
   'first puts': {
     workload: puts({ count: 2000, valueBytes: 256 }),
-    flags: ['invocation-count|interrupt-budget', 'minimum-invocations', 'parallel-scavenge'],
+    flags: ['interrupt-budget', 'parallel-scavenge'],
   },
   'large puts': { workload: puts({ count: 500, valueBytes: 100_000 }), flags: ['heap-growing'] },
   rollout: {
     workload: controlPlaneRollout,
-    flags: ['invocation-count', 'max-inlined', 'maglev-destroy', 'heap-growing', 'semi-space-growth'],
+    flags: ['invocation|max-inlined', 'maglev-destroy', 'heap-growing', 'semi-space-growth'],
   },
   kubelet: {
     workload: kubeletBurst,
-    flags: [
-      'optimize-for-size',
-      'semi-space-growth',
-      'soft-trigger',
-      'invocation-count|interrupt-budget',
-      'turbo-inlining',
-    ],
+    flags: ['optimize-for-size', 'semi-space-growth', 'soft-trigger', 'turbo-inlining'],
   },
 };
 

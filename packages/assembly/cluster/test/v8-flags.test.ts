@@ -69,25 +69,46 @@ t.test("a burst of work does not make a kubelet's young generation grow", async 
   t.equal(stderr, '', 'V8 knows each flag');
 });
 
-t.test('a control plane that has rested optimizes its code again under load', async (t) => {
-  const restThenWork = `
-    import { setImmediate, setTimeout } from 'node:timers/promises';
-    import { tuneForControlPlane } from ${JSON.stringify(engine)};
-    tuneForControlPlane();
-    await setTimeout(2100);
-    const work = (list) => list.reduce((sum, one) => sum + one, 0);
-    %NeverOptimizeFunction(burst);
-    function burst() {
-      for (let i = 0; i < 20_000; i++) work([i, 1]);
-    }
-    while (!%ActiveTierIsTurbofan(work)) {
-      burst();
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
-      await setImmediate();
-    }`;
-  const args = ['--allow-natives-syntax', '--input-type=module', '-e', restThenWork];
-  const results = await Promise.all([process.execPath, node].filter(Boolean).map((one) => run(one, args)));
-  for (const { stderr } of results) t.equal(stderr, '', 'V8 knows each flag');
+/** Applies the settings of every kind of process, in a Node that claims to have the V8 `version`. Prints the flags that V8 was given. */
+const tuneEverything = (version?: string): string => `
+  import v8 from 'node:v8';
+  import { syncBuiltinESMExports } from 'node:module';
+  const { setFlagsFromString } = v8;
+  v8.setFlagsFromString = (flag) => (console.log(flag), setFlagsFromString(flag));
+  syncBuiltinESMExports();
+  Object.defineProperty(process.versions, 'v8', { value: ${JSON.stringify(version)} ?? process.versions.v8 });
+  for (const [name, tune] of Object.entries(await import(${JSON.stringify(engine)}))) if (name.startsWith('tuneFor')) tune();`;
+
+t.test('each supported release of Node knows all flags that it is given', async (t) => {
+  const brought = ['22', '24', '26'].map((release) =>
+    fileURLToPath(new URL(`../../../../.node/${release}/bin/node`, import.meta.url)),
+  );
+  // CI has all of these releases. Elsewhere the test takes those that `make` has brought.
+  for (const binary of [
+    process.execPath,
+    ...brought.filter((path) => process.env['CI'] === 'true' || existsSync(path)),
+  ]) {
+    const { stdout, stderr } = await run(binary, ['--input-type=module', '-e', tuneEverything()]);
+    t.match(stdout, '--optimize-for-size', binary);
+    t.equal(stderr, '', binary);
+  }
+});
+
+t.test('a V8 that is newer than those we have checked is given no internal flag', async (t) => {
+  const { stdout, stderr } = await run(process.execPath, ['--input-type=module', '-e', tuneEverything('99.0.0')]);
+  t.strictSame({ stdout, stderr }, { stdout: '', stderr: '' });
+});
+
+t.test('a flag that V8 does not know does not end the process', async (t) => {
+  // Node 20 lacks a flag of Node 24, and later releases lack one of Node 20.
+  const claimed = process.versions.node.startsWith('20.') ? '13.0.0' : '11.0.0';
+  const { stdout, stderr } = await run(process.execPath, [
+    '--input-type=module',
+    '-e',
+    `${tuneEverything(claimed)} console.log('alive');`,
+  ]);
+  t.match(stderr, 'unrecognized flag');
+  t.match(stdout, /alive\n$/);
 });
 
 /**

@@ -1,6 +1,6 @@
 /**
  * V8 settings for the processes of daemons: how early V8 optimizes code, and how often it
- * collects the whole heap.
+ * collects the whole heap. A flag stays only while `bench/v8-flags` shows its gain: docs/decisions/which-v8-flags-we-set.md.
  *
  * **When.** Node ships its own modules precompiled, and V8 refuses compiled code that was made with other flags. A
  * module that is loaded after the flags change takes several times as long. So the flags change only when the process
@@ -27,75 +27,71 @@ import { PerformanceObserver, constants, performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 const v8Major = Number.parseInt(process.versions.v8, 10);
-/** Whether V8 decides by a function's runs when to optimize it. */
-const countsRuns = v8Major >= 12;
+/** The V8 of Node 26, the newest on which a test checks that V8 knows each of our flags. */
+const newestCheckedV8 = 14;
 /** Earlier releases of Node than 24 have only TurboFan switched on. */
 const hasMaglev = v8Major >= 13;
 
 /**
- * From V8 12 on (Node 22): runs of a function before each of the two optimizing compilers takes it; V8's own are 400
- * and 3000. The second compiler takes ten times as long for a function. If it started sooner, it would take the
- * processors from the first hundreds of writes.
+ * Changes internal flags for the rest of the process's life; V8 reads them at each decision. A V8 that is newer than those we have checked
+ * keeps its defaults, because it may have dropped a flag or changed its meaning. A flag that V8 does not know costs two lines on stderr.
  */
-const runsUntilOptimized = ['--invocation-count-for-maglev=200', '--invocation-count-for-turbofan=2000'];
-/**
- * Kubernetes runs through thousands of functions, and TurboFan would cost more than it gains in a burst of some thousand
- * pods. So it waits, and inlines a quarter of what it would. Maglev's code serves meanwhile.
- */
-const frugalTurbofan = [
-  '--invocation-count-for-turbofan=10000',
-  '--max-inlined-bytecode-size=100',
-  '--max-inlined-bytecode-size-cumulative=200',
-];
-const runsOfLongBurst = '--invocation-count-for-turbofan=20000';
+function setFlags(...flags: readonly string[]): void {
+  if (v8Major <= newestCheckedV8) for (const flag of flags) setFlagsFromString(flag);
+}
+
+/** Maglev takes a function after 200 runs, if its types have stayed the same for 50 of them. V8's own numbers are 400 and 500. */
+const earlyMaglev = ['--invocation-count-for-maglev=200', '--minimum-invocations-after-ic-update=50'];
+/** Node 20 counts the bytes of bytecode that were run, and not the runs. V8's own budget is 67584. */
+const earlyTurbofan = ['--interrupt-budget=11264', '--minimum-invocations-after-ic-update=50'];
 /** V8's threads free a finished job only when no other waits. In a burst hundreds pile up, and the C library keeps their memory. */
 const freesJobsAtOnce = '--no-maglev-destroy-on-background';
-/** Older versions of V8 count the bytes of bytecode that were run. V8's default is 67584. */
-const bytesUntilOptimized = ['--interrupt-budget=11264'];
-/** The number of runs for which a function's types must have stayed the same. V8's default is 500. */
-const runsOfSameTypes = '--minimum-invocations-after-ic-update=50';
-/** Memory may grow by this share of the heap between two collections, percent. */
-const heapGrowth = '--heap-growing-percent=300';
 
 /** Set in the `sizedEnvironment`, to the process's `semiSpaceMebibytes`. */
 const clusterVariable = 'FLOTILLA_IN_CLUSTER';
 
 /** A `nice` value: about a tenth of the weight of a normal thread. */
 const compilerNiceness = 10;
-const collectsAlone = '--no-parallel-scavenge';
 
-/** Changes the flags for the rest of the process's life. V8 reads them at each decision. */
-function optimizeSooner(): void {
-  const optimizing = countsRuns ? runsUntilOptimized : bytesUntilOptimized;
-  for (const flag of [...optimizing, runsOfSameTypes]) setFlagsFromString(flag);
-  if (lowerCompilers()) setFlagsFromString(collectsAlone);
+/** The settings that every process which answers requests has. */
+function tuneForLatency(): void {
+  if (v8Major < 12) setFlags(...earlyTurbofan);
+  if (lowerCompilers()) setFlags('--no-parallel-scavenge');
 }
 
-/** For an API server or a controller manager. */
+/**
+ * For an API server or a controller manager. Kubernetes runs through thousands of functions, and TurboFan would cost more than it gains
+ * in a burst of some thousand pods. So it waits, and inlines a quarter of what it would. Maglev's code serves meanwhile.
+ */
 export function tuneForServer(): void {
-  optimizeSooner();
-  if (hasMaglev) for (const flag of [...frugalTurbofan, freesJobsAtOnce]) setFlagsFromString(flag);
+  const frugalTurbofan = [
+    '--invocation-count-for-turbofan=10000',
+    '--max-inlined-bytecode-size=100',
+    '--max-inlined-bytecode-size-cumulative=200',
+  ];
+  tuneForLatency();
+  if (hasMaglev) setFlags(...earlyMaglev, ...frugalTurbofan, freesJobsAtOnce);
   sizeHeapByLiveData();
 }
 
 /** A scheduler's work comes in bursts, so TurboFan waits. It inlines as usual, for the loops over all nodes. */
 export function tuneForScheduler(): void {
-  optimizeSooner();
-  if (hasMaglev) for (const flag of [runsOfLongBurst, freesJobsAtOnce]) setFlagsFromString(flag);
+  tuneForLatency();
+  if (hasMaglev) setFlags(...earlyMaglev, '--invocation-count-for-turbofan=20000', freesJobsAtOnce);
   sizeHeapByLiveData();
 }
 
-/** A store on its own spends memory and compiler time for throughput. In a cluster it is one process among many. */
+/** A store on its own spends memory for throughput. In a cluster it is one process among many. */
 export function tuneForStore(): void {
   if (process.env[clusterVariable] !== undefined) return tuneForServer();
-  optimizeSooner();
-  setFlagsFromString(heapGrowth);
+  tuneForLatency();
+  setFlags(`--heap-growing-percent=${growthPercent.most}`);
 }
 
 /** The supervisor of separate processes only passes connections on and draws the live view. */
 export function tuneForSupervisor(): void {
-  setFlagsFromString('--semi-space-growth-factor=1');
-  setFlagsFromString(`--heap-growing-percent=${growthPercent.least}`);
+  setFlags('--semi-space-growth-factor=1');
+  setFlags(`--heap-growing-percent=${growthPercent.least}`);
 }
 
 /**
@@ -103,7 +99,7 @@ export function tuneForSupervisor(): void {
  * is collected often.
  */
 export function tuneForBackup(): void {
-  for (const flag of ['--optimize-for-size', '--semi-space-growth-factor=1']) setFlagsFromString(flag);
+  setFlags('--optimize-for-size', '--semi-space-growth-factor=1');
 }
 
 const mebibyte = 1024 ** 2;
@@ -131,7 +127,7 @@ function sizeHeapByLiveData(): void {
     // V8 charges the young generation and new buffers to the old generation's limit.
     const headroom = isLarge ? headroomMebibytes.large + 2 * semiSpace : headroomMebibytes.small;
     const percent = Math.min(Math.max(growthPercent.least, isBusy ? (100 * headroom) / live : 0), growthPercent.most);
-    setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
+    setFlags(`--heap-growing-percent=${Math.round(percent)}`);
   };
   afterFullCollection();
   new PerformanceObserver((list) => {
@@ -139,7 +135,7 @@ function sizeHeapByLiveData(): void {
     if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) afterFullCollection();
     if (mayGrow === youngGeneration().capacity < 0.75 * semiSpace * mebibyte) return;
     mayGrow = !mayGrow;
-    setFlagsFromString(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`);
+    setFlags(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`);
   }).observe({ type: 'gc' });
 }
 
@@ -157,35 +153,11 @@ function youngGeneration(): { readonly used: number; readonly capacity: number }
  * before V8 collects it. Here the young generation keeps its size, and the old one is collected at a quarter of that.
  *
  * The optimizing compiler needs megabytes for a function into which it inlines others, and the C library keeps that
- * memory for each compiler thread. Here it inlines nothing, and waits about thirty times longer than by default.
+ * memory for each compiler thread. Here it inlines nothing.
  */
 export function tuneForKubelet(): void {
   const collecting = ['--optimize-for-size', '--semi-space-growth-factor=1', '--incremental-marking-soft-trigger=25'];
-  const optimizing = countsRuns
-    ? ['--invocation-count-for-maglev=12000', '--invocation-count-for-turbofan=90000']
-    : ['--interrupt-budget=2000000'];
-  for (const flag of [...collecting, ...optimizing, '--no-turbo-inlining']) setFlagsFromString(flag);
-}
-
-const loadCheckMs = 2_000;
-/** The event loop's utilization below which a process is at rest. */
-const restingUtilization = 0.15;
-
-/**
- * A host's control plane rests most of its life. Lease renewals make hundreds of its functions warm, and V8 would spend the
- * first hour compiling them, for little gain. So the optimizing compiler runs only while the process is busy; its code stays in use.
- */
-export function tuneForControlPlane(): void {
-  // Later versions have Maglev, whose code is never optimized further if it was made while TurboFan was off.
-  if (countsRuns) return;
-  let before = performance.eventLoopUtilization();
-  let wasBusy = true;
-  setInterval(() => {
-    const isBusy = performance.eventLoopUtilization(before).utilization > restingUtilization;
-    before = performance.eventLoopUtilization();
-    if (isBusy !== wasBusy) setFlagsFromString(isBusy ? '--turbofan' : '--no-turbofan');
-    wasBusy = isBusy;
-  }, loadCheckMs).unref();
+  setFlags(...collecting, '--no-turbo-inlining');
 }
 
 /** glibc gives each of V8's threads an arena, and once it has freed a large block, such as a script, each arena keeps twice that size. */
@@ -211,7 +183,8 @@ export function sizedEnvironment(kind: string, env: NodeJS.ProcessEnv): NodeJS.P
   if (size === undefined) return env;
   const sized = { ...malloc, ...env, [clusterVariable]: String(size) };
   // Before V8 13 the default is 16 MiB, and the flag would invalidate the compiled code of Node's own modules.
-  if (v8Major < 13) return sized;
+  // Node would refuse to start with an option that it no longer has.
+  if (v8Major < 13 || !process.allowedNodeEnvironmentFlags.has('--max-semi-space-size')) return sized;
   return { ...sized, NODE_OPTIONS: `--max-semi-space-size=${largeFactor * size} ${env['NODE_OPTIONS'] ?? ''}`.trim() };
 }
 

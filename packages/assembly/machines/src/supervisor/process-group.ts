@@ -7,7 +7,6 @@ import {
   type Shared,
   createPlanManager,
   launch,
-  tuneForControlPlane,
   tuneForKubelet,
 } from '@flotilla/cluster';
 import { machineCatalog } from '../plan/catalog.ts';
@@ -53,6 +52,6 @@ export function processGroup(name: string): Daemon<typeof table> {
       });
       return Promise.resolve({ ready, stopped, close: () => manager.close() });
     },
-    tuneProcess: name === 'agent' ? tuneForKubelet : tuneForControlPlane,
+    ...(name === 'agent' && { tuneProcess: tuneForKubelet }),
   };
 }
