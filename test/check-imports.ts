@@ -9,12 +9,10 @@ import { posix } from 'node:path';
 import { workspaces } from './workspaces.ts';
 
 const tableFile = 'docs/architecture.md';
+const tableText = readFileSync(tableFile, 'utf8');
 /** Package → the last cell of its row. */
 const table = new Map(
-  [...readFileSync(tableFile, 'utf8').matchAll(/^\| \[`([\w-]+)`\].*\|(.*)\|$/gm)].map(([, name, cell]) => [
-    name,
-    cell?.trim(),
-  ]),
+  [...tableText.matchAll(/^\| \[`([\w-]+)`\].*\|(.*)\|$/gm)].map(([, name, cell]) => [name, cell?.trim()]),
 );
 
 /** Both `import … from '@flotilla/NAME/ENTRY'` and `import('…')`; a clause that begins with `type` is captured. */
@@ -45,6 +43,8 @@ function sourcesOf(name: string): readonly string[] {
 
 function forbiddenImports(name: string): readonly string[] {
   if (!table.has(name)) return [`The package ${name} has no row in the table in ${tableFile}`];
+  const link = `(../${workspaces.get(name)}/README.md)`;
+  if (!tableText.includes(link)) return [`The row of ${name} in ${tableFile} must link to ${link}`];
   const directory = sourceDirectory(name);
   return sourcesOf(name).flatMap((file) =>
     [...readFileSync(`${directory}/${file}`, 'utf8').matchAll(imports)]

@@ -28,7 +28,7 @@ export function allTestFiles(): readonly string[] {
 /** The tests of the packages and of the project's own scripts, and the README's first steps. None needs `make tools`. */
 function isShort(file: string): boolean {
   if (isLong(file)) return false;
-  return /^(packages\/|test\/(runner\/)?[^/]+$)/.test(file) || basename(file) === 'newcomer.test.ts';
+  return /^(packages\/|test\/((runner|mutation)\/)?[^/]+$)/.test(file) || basename(file) === 'newcomer.test.ts';
 }
 
 /**

@@ -1,0 +1,29 @@
+/** Which tests run after an edit, and which of them have to wait for the bundler. */
+import t from 'tap';
+import { needsBundle } from './needs-bundle.ts';
+import { testsAffectedBy } from './suites.ts';
+
+const raft = ['packages/state-store/raft/test/a.test.ts', 'packages/state-store/raft/test/deep/b.test.ts'];
+const files = [
+  ...raft,
+  'packages/state-store/raft/test/c.long.test.ts',
+  'packages/cli/test/d.test.ts',
+  'test/e.test.ts',
+];
+
+const edits: Readonly<Record<string, readonly [saved: readonly string[], run: readonly (string | undefined)[]]>> = {
+  "a source file runs its package's short tests": [['packages/state-store/raft/src/log/log.ts'], raft],
+  'so does a support module': [['packages/state-store/raft/test/support/network.ts'], raft],
+  'a test file runs alone': [['packages/state-store/raft/test/a.test.ts'], [raft[0]]],
+  'a long test does not run': [['packages/state-store/raft/test/c.long.test.ts'], []],
+  'files of two packages run the tests of both': [['packages/cli/src/main.ts', 'test/e.test.ts'], files.slice(-2)],
+};
+for (const [title, [saved, run]] of Object.entries(edits)) t.strictSame(testsAffectedBy(saved, files), run, title);
+
+t.equal(needsBundle('packages/state-store/raft/test/quorum.test.ts'), false, 'a unit test needs no bundle');
+t.equal(
+  needsBundle('packages/sdk/test/simulated-pods.test.ts'),
+  true,
+  'a test that loads a file of the bundle needs it',
+);
+t.equal(needsBundle('test/e2e/newcomer.test.ts'), true, 'an end-to-end test needs it');
