@@ -1,12 +1,16 @@
 /** What the instructions other than RUN make of an image, and what a build prints. */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, statSync, utimesSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import { pruneBuildCache } from '@flotilla/oci/build';
+import { listArchive } from '../../dist/build/files/archives.js';
 import { createProgress } from '../../dist/build/progress.js';
 import { checkPlatform } from '../../dist/build/stages.js';
 import { type Files, writeFiles } from '../support/build-files.ts';
@@ -338,6 +342,43 @@ for (const program of ['xz', 'bzip2']) {
     },
   );
 }
+
+t.test(
+  'a download and a here-document have the time of the build, and a download is unpacked only on request',
+  async (t) => {
+    const server = createServer((_, response) => response.end(packed)).listen(0, '127.0.0.1');
+    t.teardown(() => server.close().closeAllConnections());
+    await once(server, 'listening');
+    const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    t.strictSame(await copy(`ADD --unpack ${origin}/a.git.tar /to`, {}), unpacked);
+    const { layers } = await build({ Dockerfile: `FROM scratch\nADD ${origin} << note /to/\ntext\nnote` });
+    const listed = [];
+    for await (const { path, mode, mtime } of listArchive(layers[0] ?? '')) listed.push([path, mode, mtime]);
+    const seconds = Date.parse(now) / 1000;
+    t.strictSame(listed, [
+      ['to', 0o755, seconds],
+      ['to/__unnamed__', 0o600, seconds],
+      ['to/note', 0o644, seconds],
+    ]);
+  },
+);
+
+t.test('an entry of the cache is removed when no build has used it for 30 days', async (t) => {
+  const source = newContext({ Dockerfile: 'FROM scratch\nWORKDIR /aging' });
+  const before = list('build/steps');
+  await build(source);
+  const used = list('build/steps').find((name) => !before.includes(name)) ?? '';
+  const ages = { [used]: 31, 'young.json': 29.9, 'old.json': 30.1 };
+  writeFiles(directory, { 'images/build/steps/young.json': '', 'images/build/steps/old.json': '' });
+  const paths = Object.entries(ages).map(([name, days]) => {
+    const [path, time] = [join(directory, 'images/build/steps', name), new Date(Date.now() - days * 86_400_000)];
+    utimesSync(path, time, time);
+    return path;
+  });
+  await build(source);
+  t.strictSame(paths.map(existsSync), [true, true, false]);
+  t.equal(statSync(join(directory, 'images/build/steps')).mode & 0o777, 0o700);
+});
 
 t.test('a step is taken from the cache only if its flags and its destination are the same', async (t) => {
   const context = newContext({ 'dir/unique': 'unique', 'dir/empty': '' });

@@ -1,6 +1,5 @@
-/** The rules that say how a registry is reached: mirrors, proxies, CAs, credentials and challenges. */
+/** The rules that say how a registry is reached: mirrors, proxies, credentials and challenges. */
 import { join } from 'node:path';
-import { rootCertificates } from 'node:tls';
 import t, { type Test } from 'tap';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import {
@@ -13,7 +12,6 @@ import {
 } from '@flotilla/oci';
 import { basicAuthorization, parseChallenges, tokenOf, tokenRequest } from '../../dist/registry/access.js';
 import { proxyHeaders } from '../../dist/registry/http-proxy.js';
-import { machineCas } from '../../dist/registry/machine-cas.js';
 
 function writeSettings(t: Test, settings: unknown): string {
   const files = {
@@ -141,25 +139,6 @@ t.test("the proxy is chosen by Go's rules", async (t) => {
       'INVALID_OPTIONS: HTTP_PROXY is not a URL such as http://proxy.example.com:3128',
     );
   t.strictSame(proxyHeaders(new URL('http://proxy')), {});
-});
-
-t.test("the machine's CAs are each listed once, and Node's only if there are none", async (t) => {
-  const pem = (text: string): string => `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----`;
-  const root = createDirectory(t, {
-    bundle: `${pem('a')}\n# b\n${pem('b')}`,
-    'one/a': pem('a'),
-    'one/sub/': '',
-    'two/c': pem('c'),
-    extra: pem('e'),
-    empty: '',
-  });
-  const SSL_CERT_DIR = ['one', 'absent', 'bundle', 'two'].map((name) => join(root, name)).join(':');
-  t.strictSame(
-    machineCas({ SSL_CERT_FILE: `${root}/bundle`, SSL_CERT_DIR, NODE_EXTRA_CA_CERTS: `${root}/extra` }),
-    ['a', 'b', 'c', 'e'].map(pem),
-  );
-  t.equal(machineCas({ SSL_CERT_FILE: `${root}/empty`, SSL_CERT_DIR: '' }).length, rootCertificates.length);
-  t.throws(() => machineCas({ SSL_CERT_FILE: 'x'.repeat(5000), SSL_CERT_DIR: '' }), { code: 'ENAMETOOLONG' });
 });
 
 t.test("Docker's files of credentials are read in both formats", async (t) => {

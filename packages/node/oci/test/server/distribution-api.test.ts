@@ -1,5 +1,6 @@
 /** The local registry's answers, as the OCI distribution specification describes them. */
 import { once } from 'node:events';
+import { mkdirSync } from 'node:fs';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -190,6 +191,22 @@ t.test('each error has the status and the code of the specification', onLinux, a
   ];
   for (const [call, expected] of cases) t.equal(describeError(await send(...call)), expected);
 });
+
+t.test(
+  'an oversized manifest or config is refused, and a failure of the store is an internal error',
+  onLinux,
+  async (t) => {
+    const { send, store } = await start(t);
+    const large = await createImage({ config: { Cmd: [' '.repeat(4 << 20)] } });
+    await store.writeBlob(large.config);
+    const put = async (body: Buffer) => describeError(await send('PUT', 'manifests/1', body));
+    t.equal(await put(large.manifest), "413 SIZE_INVALID: the image's config is too large");
+    t.equal(await put(large.config), '413 SIZE_INVALID: the manifest is too large');
+    t.match(await put(large.config.subarray(0, 4 << 20)), /^400 MANIFEST_INVALID: /);
+    mkdirSync(store.blobPath(sha256('x')));
+    t.match(describeError(await send('POST', `blobs/uploads/?digest=${sha256('x')}`, 'x')), /^500 UNKNOWN: EISDIR/);
+  },
+);
 
 t.test('the registry has its port on both loopback addresses, and closes with its connections', onLinux, async (t) => {
   const { server, directory, clock } = await start(t);
