@@ -258,7 +258,7 @@ t.test('so is that of a tree whose paths are too long for the kernel', options, 
 t.test('a tree that cannot be removed is named in the error', options, async (t) => {
   sh('mkdir -p /run/stuck/mounted; mount -t tmpfs none /run/stuck/mounted');
   await t.rejects(removeTree('/run/stuck'), { code: 'EBUSY', message: 'failed to remove /run/stuck: EBUSY' });
-  sh('touch /run/stuck/mounted/file; mount -o remount,ro /run/stuck/mounted');
+  sh('touch /run/stuck/mounted/file; mount -o remount,bind,ro /run/stuck/mounted');
   await t.rejects(removeTree('/run/stuck'), { code: 'EROFS' });
 });
 
