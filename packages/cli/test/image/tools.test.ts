@@ -14,7 +14,7 @@ import {
 } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
 
-const flotilla = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
+const flotilla = fileURLToPath(new URL('../../bin/flotilla.js', import.meta.url));
 
 const hasTools = ['umoci', 'skopeo'].every((name) => existsSync(`/usr/bin/${name}`)) || process.env['CI'] === 'true';
 

@@ -18,7 +18,7 @@ import { systemClock } from '@flotilla/base';
 import { chooseRunning, runDown } from '@flotilla/cli';
 import { etcdctlEnvironment, prepareStateDirectory, processIdentity, stateDirectory } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
-import { kubeconfigOfEnvironment } from '../dist/cluster-choice/choose-cluster.js';
+import { kubeconfigOfEnvironment } from '../../dist/cluster-choice/choose-cluster.js';
 
 const somebodyElse = 65_534;
 const needsRoot = process.getuid?.() === 0 ? false : 'only root can make files of another user';

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 
-const flotilla = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
+const flotilla = fileURLToPath(new URL('../../bin/flotilla.js', import.meta.url));
 
 const snapshot = `
 apiVersion: v1
