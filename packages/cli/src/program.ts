@@ -28,6 +28,7 @@ import type { ProgramContext } from './terminal/context.ts';
 import { addTokenCommands } from './token/commands.ts';
 import { addVolumeCommands } from './volume/commands.ts';
 
+/** Where commander would end the process, the program throws a `CommanderError` with the exit code. */
 export function createProgram(context: ProgramContext): Command {
   const manifest = JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string };
   const version = `flotilla ${manifest.version} (Node ${process.version})`;
@@ -36,6 +37,9 @@ export function createProgram(context: ProgramContext): Command {
     .version(version, '--version', 'print the version')
     // `compose -f FILE logs -f` has two different flags.
     .enablePositionalOptions()
+    // The subcommands inherit these settings.
+    .exitOverride()
+    .configureOutput({ writeOut: (text) => context.screen.writeRaw(text) })
     .showHelpAfterError('(use --help for usage)');
   program.commandsGroup('A local cluster:');
   addUpCommand(program, context);

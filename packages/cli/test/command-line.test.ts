@@ -32,29 +32,6 @@ void t.test('bash completes commands, flags and their choices', (t) => {
   t.end();
 });
 
-void t.test("the names of a project's clusters are completed", (t) => {
-  const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
-    for words in down 'get --cluster' 'image load --name'; do flotilla __complete -- $words m; done; rm -r "$home"`;
-  t.equal(bash(script), 'mine\nmine\n');
-  t.end();
-});
-
-void t.test("what only kubectl can do is answered with kubectl's command", (t) => {
-  t.equal(
-    bash(`flotilla exec web --kubeconfig /k -it -- sh -c 'a b' --config x; echo $?`),
-    "flotilla: use kubectl for that: kubectl --kubeconfig /k exec web -it -- sh -c 'a b' --config x\n1\n",
-  );
-  t.match(bash('flotilla get po -w --kubeconfig=/k'), /unknown option '-w'[^]*: kubectl --kubeconfig \/k get po -w\n$/);
-  t.end();
-});
-
-void t.test("minikube's commands lead to ours, and a laptop's user is not sent to sudo", (t) => {
-  t.match(bash('flotilla stop'), 'use `flotilla down`');
-  t.match(bash('flotilla why deploy/web'), 'deploy/web is not a pod');
-  t.match(bash('flotilla snapshot save --state-dir /nowhere'), 'in no cluster of `init` or `join`');
-  t.end();
-});
-
 void t.test('`destroy` finds no cluster beyond its project', (t) => {
   const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
     mkdir -p plain/src clone/{.git,src} destroyed/{.flotilla,src}
@@ -63,27 +40,27 @@ void t.test('`destroy` finds no cluster beyond its project', (t) => {
   t.end();
 });
 
-void t.test('a plain `up` prefers a cluster to its backup', (t) => {
+void t.test('a project is found from its subdirectories, and hints name the command as it was run', (t) => {
   const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
-    echo '{"sequence":1,"config":"/gone.yaml"}' >$base/mine/up.json
-    cp -a $base/{mine,backup}; echo 1@elsewhere >$base/backup/origin; flotilla up; rm -r "$home"`;
-  t.match(bash(script), /give --name mine /);
+    mkdir -p src/deep src/.bin; ln -s "${command}" src/.bin/flotilla; cd src
+    PATH=$PWD/.bin:$PATH "${process.execPath}" .bin/flotilla status; echo "exit $?"; rm -r "$home"`;
+  t.match(
+    bash(script),
+    /^flotilla: no cluster is up in the project \S+\/tmp\.\w+: `\.\/\.bin\/flotilla up` starts one\nexit 1\n$/,
+  );
   t.end();
 });
 
-void t.test("a stranger's compose file can't write control characters to the terminal", (t) => {
-  const escapes = String.raw`\e]0;title\a\e[2K\x9b1A\r`;
-  const script = `cd "$(mktemp -d)"
-    cat >compose.yaml <<'END'
-services: {web: {image: "${escapes}", profiles: ["${escapes}"], labels: {"${escapes}": a}, build: .}}
-END
-    echo 'services: {web: {"${escapes}": a}}' >unknown.yaml
-    for words in config 'config --format json' 'config --images' convert '-f unknown.yaml config'; do
-      flotilla compose -p shop --profile '*' $words; echo "exit $?"
-    done; rm -r "$PWD"`;
-  const output = bash(script);
-  t.same(output.match(/exit \d/g), ['exit 0', 'exit 0', 'exit 0', 'exit 0', 'exit 1']);
-  t.match(output, /not a valid name for an annotation[^]*unknown key/);
-  t.notMatch(output, /(?!\n)\p{Cc}/u);
+void t.test('components and their tools are reached without the other commands', (t) => {
+  const script = `flotilla dns -h | head -1; flotilla brain snapshot --help | head -1; flotilla brain restore; echo "exit $?"; flotilla agent`;
+  t.match(
+    bash(script),
+    /^flotilla dns: \w.*\nflotilla brain snapshot status FILE: .*\nflotilla: name the snapshot first: .*\nexit 1\nerror: unknown command 'agent'/,
+  );
+  t.end();
+});
+
+void t.test('a reader that leaves early is no error', (t) => {
+  t.equal(bash('flotilla example | true; echo "exit ${PIPESTATUS[0]}"'), 'exit 0\n');
   t.end();
 });

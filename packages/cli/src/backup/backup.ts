@@ -47,25 +47,36 @@ export function restore(file: string, flags: SetUpFlags & PassphraseFlags, progr
   const passphrase = () => readPassphrase({ file: flags.passphraseFile, isNew: false });
   return withService(flags, program, async (options) => {
     const restored = await maintenance.restoreCluster({ ...machineFlags(flags), file, passphrase }, options);
-    const images = 'A backup has no images: run `flotilla image load` again for those that `flotilla image ls` lists.';
-    const lost = restored.backup ? [...aftermath(`after ${restored.backup.takenAt}`), images] : [];
+    const lost = restored.backup ? describeRestore(restored.backup.takenAt) : [];
     return [...lost, ...nextSteps(restored, options)];
   });
 }
 
 export function recover(flags: RecoverFlags, program: ProgramContext): Promise<void> {
   return withService(flags, program, async (options) => {
-    const { revision, keptIn } = await maintenance.recoverCluster(
+    const recovered = await maintenance.recoverCluster(
       { snapshot: flags.snapshot, force: flags.force ?? false },
       options,
     );
-    const which = flags.snapshot === undefined ? 'that this server had not received' : 'after the snapshot';
-    return [
-      ...aftermath(`${which} (after revision ${revision})`),
-      '',
-      `The cluster is recovered, with this server alone.${keptIn === undefined ? '' : ` Its old data is in ${keptIn}.`}`,
-    ];
+    return describeRecovery(recovered, flags);
   });
+}
+
+export function describeRestore(takenAt: string): readonly string[] {
+  const images = 'A backup has no images: run `flotilla image load` again for those that `flotilla image ls` lists.';
+  return [...aftermath(`after ${takenAt}`), images];
+}
+
+export function describeRecovery(
+  { revision, keptIn }: Awaited<ReturnType<typeof maintenance.recoverCluster>>,
+  flags: Pick<RecoverFlags, 'snapshot'>,
+): readonly string[] {
+  const which = flags.snapshot === undefined ? 'that this server had not received' : 'after the snapshot';
+  return [
+    ...aftermath(`${which} (after revision ${revision})`),
+    '',
+    `The cluster is recovered, with this server alone.${keptIn === undefined ? '' : ` Its old data is in ${keptIn}.`}`,
+  ];
 }
 
 export function aftermath(which: string, { areOldNodesRemoved = false } = {}): readonly string[] {

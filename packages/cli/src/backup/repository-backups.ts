@@ -71,14 +71,21 @@ export async function schedule(flags: BackupScheduleFlags, program: ProgramConte
     interval: flags.interval,
     keep: flags.keep === undefined ? undefined : Number(flags.keep),
   };
-  const { access, interval, keep, isPaused } = await maintenance.changeBackupSchedule(change, context);
+  const settings = await maintenance.changeBackupSchedule(change, context);
+  program.screen.write(`${describeSchedule(settings, { isNewAccess: change.access !== undefined })}\n`);
+}
+
+export function describeSchedule(
+  { access, interval, keep, isPaused }: Awaited<ReturnType<typeof maintenance.changeBackupSchedule>>,
+  { isNewAccess }: { readonly isNewAccess: boolean },
+): string {
   const when = interval === '0' ? 'only by `flotilla backup now`' : `every ${interval}`;
   const lines = [
     `The cluster is backed up to ${redactUrls(access.location)} ${when}, and keeps the last ${keep}.`,
     ...(isPaused
       ? [`Backups are paused since the restore. \`flotilla backup schedule --interval ${interval}\` resumes them.`]
       : []),
-    ...(change.access
+    ...(isNewAccess
       ? [
           ...(access.location.startsWith('/')
             ? ['Only servers that have this directory take backups. Mount it on each of them.']
@@ -90,7 +97,7 @@ export async function schedule(flags: BackupScheduleFlags, program: ProgramConte
         ]
       : []),
   ];
-  program.screen.write(`${lines.join('\n')}\n`);
+  return lines.join('\n');
 }
 
 export async function now(flags: StateFlags, program: ProgramContext): Promise<void> {
@@ -104,7 +111,14 @@ export async function now(flags: StateFlags, program: ProgramContext): Promise<v
 export async function list(flags: BackupListFlags, program: ProgramContext): Promise<void> {
   const context = { ...machineContext(flags, program), report: writeReport };
   const backups = await maintenance.listBackups(readAccess(flags), context);
-  if (flags.output === 'json') {
+  program.screen.write(`${formatBackups(backups, flags)}\n`);
+}
+
+export function formatBackups(
+  backups: Awaited<ReturnType<typeof maintenance.listBackups>>,
+  { output }: Pick<BackupListFlags, 'output'>,
+): string {
+  if (output === 'json') {
     const items = backups.map(({ id, takenMs, clusterId: cluster, run, subject, sizeBytes, isEmpty }) => ({
       id,
       time: new Date(takenMs).toISOString(),
@@ -114,7 +128,7 @@ export async function list(flags: BackupListFlags, program: ProgramContext): Pro
       sizeBytes,
       isEmpty,
     }));
-    return program.screen.write(`${JSON.stringify(items, undefined, 2)}\n`);
+    return JSON.stringify(items, undefined, 2);
   }
   const rows = backups.map((backup) => [
     shortId(backup),
@@ -124,7 +138,7 @@ export async function list(flags: BackupListFlags, program: ProgramContext): Pro
     describeSubject(backup.subject),
   ]);
   const heading = ['ID', 'TAKEN', 'CLUSTER', 'SIZE', 'CONTENT'];
-  program.screen.write(`${rows.length === 0 ? 'No backups yet' : textTable([heading, ...rows])}\n`);
+  return rows.length === 0 ? 'No backups yet' : textTable([heading, ...rows]);
 }
 
 export async function restore(flags: RestoreFlags, program: ProgramContext): Promise<void> {
@@ -150,7 +164,7 @@ export async function restore(flags: RestoreFlags, program: ProgramContext): Pro
     );
 }
 
-function describeOutcome({ outcome }: maintenance.RepositoryRestoreResult): readonly string[] {
+export function describeOutcome({ outcome }: maintenance.RepositoryRestoreResult): readonly string[] {
   if (!outcome) return [];
   const { takenMs, areOldMachinesOff, leftOut, failures } = outcome;
   const missing = [...failures, ...leftOut];

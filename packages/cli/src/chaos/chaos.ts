@@ -9,7 +9,15 @@ import { type Guard, startGuard } from './guard.ts';
 import { chaosNamespace, claimNamespace, deleteNamespace } from './namespace.ts';
 import { type Fault, type Targets, chooseTargets, howToStartReplicas } from './preconditions.ts';
 import { type ChaosReport, type TimedEvent, eventLine, verificationLines } from './report.ts';
-import { type Subject, type TimelineEvent, checkHealth, runRound, untilWhole, untilWorking } from './rounds.ts';
+import {
+  type Subject,
+  type TimelineEvent,
+  checkHealth,
+  runRound,
+  untilWhole,
+  untilWorking,
+  waitLimitMs,
+} from './rounds.ts';
 import { type Verification, verifyHistory } from './verify.ts';
 import { startWorkload } from './workload.ts';
 
@@ -50,7 +58,13 @@ export async function runChaos(
   };
   const store = { endpoints: first.brainEndpoints, tls: first.storeCredential };
   const admin = await openAdminClients({ kubeconfig: first.kubeconfig, store });
-  const subject = { running, admin, elections: openElectionReader(admin.access), clock: systemClock };
+  const subject = {
+    running,
+    admin,
+    elections: openElectionReader(admin.access),
+    clock: systemClock,
+    limitMs: waitLimitMs(first),
+  };
   const say = (line: string): void => void (flags.output === undefined && screen.write(`${line}\n`));
   const guard = startGuard();
   try {
@@ -65,14 +79,16 @@ export async function runChaos(
   }
 }
 
-async function refuseIfDegraded(subject: Subject, signal: AbortSignal): Promise<void> {
+/** @throws OperatingError `CLUSTER_DEGRADED` */
+export async function refuseIfDegraded(subject: Subject, signal: AbortSignal): Promise<void> {
   const problems = await checkHealth(subject, signal);
   if (problems.length === 0) return;
   const text = `cluster ${subject.running().cluster} is already degraded, so nothing was done: ${problems.join('; ')}`;
   throw new OperatingError('CLUSTER_DEGRADED', text);
 }
 
-async function runInNamespace(run: Run): Promise<ChaosReport> {
+/** Runs all rounds under load, and cleans up. Failures after the namespace was claimed are part of the report. */
+export async function runInNamespace(run: Run): Promise<ChaosReport> {
   const { admin, fault, skipped, guard, say, signal } = run;
   const { cluster, kubeconfig } = run.running();
   const uid = await claimNamespace(admin.api, signal);

@@ -22,6 +22,8 @@ export interface Subject {
   readonly admin: AdminClients;
   readonly elections: ElectionReader;
   readonly clock: Clock;
+  /** The time limit of each wait. */
+  readonly limitMs: number;
 }
 
 export type TimelineEvent = { readonly target: LeaderRole; readonly process: string } & (
@@ -43,8 +45,7 @@ export interface RoundOptions extends Subject {
 /** The time limit of each wait, in addition to the TTL of the elections. */
 const baseLimitMs = 180_000;
 
-function limitMs({ running }: Subject): number {
-  const { config = {} } = running();
+export function waitLimitMs({ config = {} }: Pick<RunningCluster, 'config'>): number {
   return baseLimitMs + 1000 * ('electionTtlSeconds' in config ? Number(config.electionTtlSeconds) : 0);
 }
 
@@ -54,7 +55,7 @@ export async function runRound(options: RoundOptions): Promise<void> {
   const leader = await untilLeader(options, undefined);
   const victim = findProcess(options, leader.name);
   const about = { target, process: leader.name };
-  if (fault === 'pause') await guard.update({ paused: { ...victim, limitMs: 2 * limitMs(options) } });
+  if (fault === 'pause') await guard.update({ paused: { ...victim, limitMs: 2 * options.limitMs } });
   try {
     signal.throwIfAborted();
     workload.takePauses();
@@ -130,16 +131,15 @@ async function waitFor(
   options: Subject & { readonly pollMs: number; readonly signal: AbortSignal },
   check: () => Promise<readonly string[]>,
 ): Promise<void> {
-  const { clock, running, pollMs, signal } = options;
-  const waitMs = limitMs(options);
-  const deadlineMs = clock.monotonicMs() + waitMs;
+  const { clock, running, limitMs, pollMs, signal } = options;
+  const deadlineMs = clock.monotonicMs() + limitMs;
   for (;;) {
     const obstacles = await check().catch((error: unknown) => [messageOf(error)]);
     signal.throwIfAborted();
     if (obstacles.length === 0) return;
     running();
     if (clock.monotonicMs() > deadlineMs)
-      throw new OperatingError('NO_RECOVERY', `after ${waitMs / 1000} s, ${obstacles.join('; ')}`);
+      throw new OperatingError('NO_RECOVERY', `after ${limitMs / 1000} s, ${obstacles.join('; ')}`);
     await sleep(clock, pollMs, signal);
   }
 }

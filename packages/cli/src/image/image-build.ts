@@ -27,34 +27,47 @@ export interface BuildFlags extends ImageFlags, Pick<BuildRequest, 'target' | 'p
 }
 
 export async function runBuild(directory: string, flags: BuildFlags, context: ImageContext): Promise<void> {
-  const { tag: tags = [], file, buildArg = [], label = [], secret = [] } = flags;
-  const request: BuildRequest = {
-    ...flags,
-    context: directory,
-    ...(file === '-' ? { dockerfileText: await text(process.stdin) } : { dockerfile: file }),
-    tags,
-    args: parsePairs(buildArg, context.env),
-    labels: parsePairs(
-      label.map((one) => (one.includes('=') ? one : `${one}=`)),
-      {},
-    ),
-    secrets: Object.fromEntries(secret.map((one) => readSecret(one, context.env))),
-    noCache: !flags.cache,
-  };
+  const request = await createBuildRequest(directory, flags, context.env);
+  const { tags } = request;
   const image = await buildImage(flags, request, context);
   const server = serverOf(flags, context);
   if (!server && tags.length > 0 && image.names.every((name) => name.endsWith(':latest')))
     context.report('a pod asks a registry for the tag latest: use another tag, or imagePullPolicy: IfNotPresent');
-  // The nodes of a cluster use the default store, so an image in another one concerns none.
-  const kubeconfigs = server
-    ? [server.state.kubeconfig]
-    : flags.imageDir === undefined
-      ? runningClusters({ ...flags, env: context.env }).map(({ kubeconfig }) => kubeconfig)
-      : [];
-  for (const kubeconfig of tags.length > 0 ? kubeconfigs : []) {
+  for (const kubeconfig of tags.length > 0 ? clustersWithImage(flags, context) : []) {
     const { rollUsersOf } = await import('./image-rollout.ts');
     await rollUsersOf(image, { kubeconfig, isShared: server !== undefined, report: context.report });
   }
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` */
+export async function createBuildRequest(
+  directory: string,
+  flags: BuildFlags,
+  env: ImageContext['env'],
+): Promise<BuildRequest> {
+  const { tag: tags = [], file, buildArg = [], label = [], secret = [] } = flags;
+  return {
+    ...flags,
+    context: directory,
+    ...(file === '-' ? { dockerfileText: await text(process.stdin) } : { dockerfile: file }),
+    tags,
+    args: parsePairs(buildArg, env),
+    labels: parsePairs(
+      label.map((one) => (one.includes('=') ? one : `${one}=`)),
+      {},
+    ),
+    secrets: Object.fromEntries(secret.map((one) => readSecret(one, env))),
+    noCache: !flags.cache,
+  };
+}
+
+/** The kubeconfigs of the clusters whose nodes find an image that is built with these flags. */
+export function clustersWithImage(flags: ImageFlags, context: ImageContext): readonly string[] {
+  const server = serverOf(flags, context);
+  if (server) return [server.state.kubeconfig];
+  // The nodes of a cluster use the default store, so an image in another one concerns none.
+  if (flags.imageDir !== undefined) return [];
+  return runningClusters({ ...flags, env: context.env }).map(({ kubeconfig }) => kubeconfig);
 }
 
 /** Builds into this machine's store. On a server it also shares the image with all machines. */

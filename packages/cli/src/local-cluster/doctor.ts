@@ -6,11 +6,15 @@ import type { ProgramContext } from '../terminal/context.ts';
 /** @throws OperatingError `SANDBOX_UNAVAILABLE` after the report, if images will not run */
 export async function runDoctor({ screen, env }: ProgramContext): Promise<void> {
   const { runsImages, findings } = await diagnoseMachine(env);
+  screen.write(`${formatFindings(findings)}\n\n`);
+  if (!runsImages) throw new OperatingError('SANDBOX_UNAVAILABLE', 'a cluster starts here, but images will not run');
+  screen.write('Images run on this machine.\n');
+}
+
+export function formatFindings(findings: Awaited<ReturnType<typeof diagnoseMachine>>['findings']): string {
   const lines = Object.entries(findings).flatMap(([subject, { found, lack }]) => {
     const head = `${subject}: ${found.replaceAll(/\s*\n\s*/g, '; ')}`;
     return lack ? [`!   ${head}`, `    ${lack.cost}`, ...lack.remedy.map((line) => `        ${line}`)] : `ok  ${head}`;
   });
-  screen.write(`${lines.join('\n')}\n\n`);
-  if (!runsImages) throw new OperatingError('SANDBOX_UNAVAILABLE', 'a cluster starts here, but images will not run');
-  screen.write('Images run on this machine.\n');
+  return lines.join('\n');
 }

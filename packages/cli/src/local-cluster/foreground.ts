@@ -127,7 +127,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   }
 }
 
-function progressText(progress: Progress): string {
+export function progressText(progress: Progress): string {
   if (progress.type === 'ready') return 'ready: elected, serving, and the first write was answered';
   if (progress.type === 'stopping') return progress.text;
   if (progress.type === 'runtime') return progress.summary;

@@ -73,6 +73,11 @@ export function machineFlags({
 }
 
 export function init(flags: InitFlags, program: ProgramContext): Promise<void> {
+  return setUp(createInitRequest(flags), flags, program);
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` */
+export function createInitRequest(flags: InitFlags): MachineRequest {
   const { podCidr, serviceCidr, datastoreEndpoint, datastoreCafile: authority } = flags;
   const files = { certificate: flags.datastoreCertfile, key: flags.datastoreKeyfile };
   if ((files.certificate ?? files.key) !== undefined && authority === undefined) {
@@ -84,7 +89,7 @@ export function init(flags: InitFlags, program: ProgramContext): Promise<void> {
   const tls = authority === undefined ? undefined : { authority, ...files };
   const endpoints = datastoreEndpoint?.split(',');
   const datastore = endpoints && ({ type: 'external', endpoints, tls } as const);
-  return setUp({ type: 'init', ...machineFlags(flags), podCidr, serviceCidr, datastore }, flags, program);
+  return { type: 'init', ...machineFlags(flags), podCidr, serviceCidr, datastore };
 }
 
 export async function join(text: string, flags: SetUpFlags, program: ProgramContext): Promise<void> {
@@ -159,7 +164,7 @@ export async function stopPods(flags: StateFlags & TimeoutFlag, program: Program
 }
 
 /** The warning is shown with `--yes` too. */
-function confirmation({ yes = false }: LeaveFlags, question: string): (warning: string) => Promise<void> {
+export function createConfirmation({ yes = false }: LeaveFlags, question: string): (warning: string) => Promise<void> {
   return async (warning) => {
     writeReport(warning);
     if (yes) return;
@@ -173,7 +178,7 @@ export async function leave(flags: LeaveFlags & TimeoutFlag, program: ProgramCon
   const { leaveCluster } = await load();
   await leaveCluster(machineContext(flags, program), {
     force: flags.force ?? false,
-    confirm: confirmation(flags, 'Leave the cluster anyway?'),
+    confirm: createConfirmation(flags, 'Leave the cluster anyway?'),
     createPodWait: () => createPodWait(flags, program),
   });
   program.screen.write('This machine has left its cluster.\n');
@@ -185,7 +190,11 @@ export async function removeNode(name: string, flags: RemoveFlags, program: Prog
     import('@flotilla/local-cluster/nodes'),
     import('../cluster-choice/with-client.ts'),
   ]);
-  const removal = { name, force: flags.force ?? false, confirm: confirmation(flags, `Remove node ${name} anyway?`) };
+  const removal = {
+    name,
+    force: flags.force ?? false,
+    confirm: createConfirmation(flags, `Remove node ${name} anyway?`),
+  };
   const machine = flags.kubeconfig === undefined ? chooseMachine(flags) : undefined;
   const context = machineContext({ stateDir: machine?.root ?? flags.stateDir }, program);
   if (machine) await removeMachine(removal, context);

@@ -1,30 +1,31 @@
 /** The flags of the commands that read and write objects: `flotilla get`, `top`, `apply`, `delete`, `url` and `logs`. */
 import type { KubeConnection } from '@flotilla/sdk';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
+import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 
 export function addObjectCommands(program: Command, context: ProgramContext): void {
-  const { screen, env, signal } = context;
-  const say = (line: string): void => screen.write(`${line}\n`);
-  const loadManifests = async (files: readonly string[] = []) =>
-    files.flatMap((await import('@flotilla/sdk/manifests')).readManifests);
-  const fileHelp = 'manifest file or directory; - for standard input; may be repeated';
-  const gatherFiles = (file: string, before: readonly string[] = []): readonly string[] => {
-    if (/^https?:/.test(file)) throw new InvalidArgumentError('URLs are not supported.');
-    return [...before, file];
-  };
-  const connected = async (flags: KubeFlags, use: (connection: KubeConnection) => Promise<void>): Promise<void> => {
-    const { openKubeConnection } = await import('@flotilla/sdk');
-    const connection = await openKubeConnection(chooseKubeconfig({ ...flags, env }));
-    try {
-      await use(connection);
-    } finally {
-      connection.close();
-    }
-  };
+  addReadCommands(program, context);
+  addWriteCommands(program, context);
+  addPodAccessCommands(program, context);
+}
 
+async function withConnection(
+  choice: KubeconfigChoice,
+  use: (connection: KubeConnection) => Promise<void>,
+): Promise<void> {
+  const { openKubeConnection } = await import('@flotilla/sdk');
+  const connection = await openKubeConnection(chooseKubeconfig(choice));
+  try {
+    await use(connection);
+  } finally {
+    connection.close();
+  }
+}
+
+function addReadCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
   interface GetFlags extends KubeFlags {
     readonly allNamespaces?: boolean;
     readonly selector?: string;
@@ -36,7 +37,7 @@ export function addObjectCommands(program: Command, context: ProgramContext): vo
     .option('-l, --selector <labels>', 'label selector, such as app=web')
     .addOption(new Option('-o, --output <format>', 'output format').choices(['wide', 'yaml', 'json', 'name']))
     .action((args: string[], flags: GetFlags) =>
-      connected(flags, async (connection) => {
+      withConnection({ ...flags, env }, async (connection) => {
         const { getObjects } = await import('./get.ts');
         const namespace = flags.allNamespaces ? undefined : flags.namespace;
         // Tables are printable already, and JSON and YAML must keep their values.
@@ -52,6 +53,17 @@ export function addObjectCommands(program: Command, context: ProgramContext): vo
       const { top } = await import('./top.ts');
       say(await top(chooseKubeconfig({ ...flags, env }), flags.allNamespaces ? undefined : flags.namespace, signal));
     });
+}
+
+function addWriteCommands(program: Command, { screen, env }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
+  const loadManifests = async (files: readonly string[] = []) =>
+    files.flatMap((await import('@flotilla/sdk/manifests')).readManifests);
+  const fileHelp = 'manifest file or directory; - for standard input; may be repeated';
+  const gatherFiles = (file: string, before: readonly string[] = []): readonly string[] => {
+    if (/^https?:/.test(file)) throw new InvalidArgumentError('URLs are not supported.');
+    return [...before, file];
+  };
 
   withKube(program.command('apply'))
     .description('create or update the objects in a manifest')
@@ -59,7 +71,7 @@ export function addObjectCommands(program: Command, context: ProgramContext): vo
     .action(async (flags: KubeFlags & { filename: string[] }) => {
       const manifests = await loadManifests(flags.filename);
       const { applyManifests } = await import('./apply.ts');
-      return connected(flags, (connection) =>
+      return withConnection({ ...flags, env }, (connection) =>
         applyManifests(connection, manifests, { namespace: flags.namespace, tell: say }),
       );
     });
@@ -73,13 +85,18 @@ export function addObjectCommands(program: Command, context: ProgramContext): vo
     .action(async (args: string[], flags: KubeFlags & { filename?: string[]; selector?: string; all?: boolean }) => {
       const manifests = await loadManifests(flags.filename);
       const { deleteObjects } = await import('./delete.ts');
-      return connected(flags, (connection) => deleteObjects(connection, args, { ...flags, manifests, tell: say }));
+      return withConnection({ ...flags, env }, (connection) =>
+        deleteObjects(connection, args, { ...flags, manifests, tell: say }),
+      );
     });
+}
 
+function addPodAccessCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
   withKube(program.command('url [name]'))
     .description('print the URL at which NAME, service/NAME or ingress/NAME answers; without a name, list all')
     .action((name: string | undefined, flags: KubeFlags) =>
-      connected(flags, async (connection) => {
+      withConnection({ ...flags, env }, async (connection) => {
         const { allUrls, urlsOf } = await import('./url.ts');
         const scope = { connection, namespace: flags.namespace };
         say(await (name === undefined ? allUrls(scope) : urlsOf(scope, name)));
@@ -99,7 +116,7 @@ export function addObjectCommands(program: Command, context: ProgramContext): vo
     .option('-p, --previous', "print the logs of the container's previous run")
     .option('--tail <lines>', 'number of recent lines to print')
     .action((of: string, flags: LogsFlags) =>
-      connected(flags, async (connection) => {
+      withConnection({ ...flags, env }, async (connection) => {
         const { printLogs } = await import('./logs.ts');
         await printLogs(connection, { ...flags, of, write: screen.writeRaw, signal });
       }),

@@ -15,6 +15,26 @@ export interface Screen {
   writeRaw(text: string): void;
 }
 
+/** @param onOutput also gets all that is written */
+export function createStreamScreen(stream: NodeJS.WriteStream, onOutput: (text: string) => void): Screen {
+  const writeRaw = (text: string): void => {
+    stream.write(text);
+    onOutput(text);
+  };
+  return {
+    isTerminal: stream.isTTY,
+    // A terminal without a known size reports 0.
+    get rows() {
+      return stream.rows || 24;
+    },
+    get columns() {
+      return stream.columns || 80;
+    },
+    write: (text) => writeRaw(printableLines(text)),
+    writeRaw,
+  };
+}
+
 /** Prints a message and a line feed to standard error. As in {@link Screen.write}, control characters become spaces. */
 export function writeReport(text: string): void {
   process.stderr.write(`${printableLines(text)}\n`);

@@ -44,7 +44,15 @@ export async function listText(
 ): Promise<string> {
   const namespace = options.allNamespaces === true ? undefined : options.namespace;
   const claims = await withVolumes(options, (context) => listClaims(context, { namespace, measures: true }));
-  if (options.output === 'json') return JSON.stringify(claims.map(claimJson), undefined, 2);
+  return formatClaims(claims, { namespace, output: options.output });
+}
+
+/** @param namespace the one that was listed; undefined for all */
+export function formatClaims(
+  claims: readonly ClaimInfo[],
+  { namespace, output }: { readonly namespace?: string | undefined; readonly output?: 'json' | undefined },
+): string {
+  if (output === 'json') return JSON.stringify(claims.map(claimJson), undefined, 2);
   if (claims.length === 0)
     return namespace === undefined
       ? 'There are no claims.'

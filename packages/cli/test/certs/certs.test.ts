@@ -3,8 +3,8 @@ import { X509Certificate } from 'node:crypto';
 import { chownSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type CertsCommandOptions, runCerts } from '@flotilla/cli';
 import t from 'tap';
+import { type CertsCommandOptions, runCerts } from '../../dist/certs/certs.js';
 
 function setting(t: { teardown(end: () => void): void }) {
   const root = mkdtempSync(join(tmpdir(), 'flotilla-certs-'));
@@ -98,4 +98,42 @@ void t.test('all that is wrong with what was asked for is said at once', async (
     message:
       /"\?" of member a is neither[^]*"x y" is not a valid name[^]*flotilla-member[^]*named twice[^]*--days: "soon"/,
   });
+});
+
+void t.test('the files are listed, with the flags that members and clients need', async (t) => {
+  const { directory, make, names } = setting(t);
+  const lines = async (options: Partial<CertsCommandOptions>) =>
+    (await make(options)).replaceAll(`${directory}/`, '').split('\n');
+  t.match(await lines({ days: '3650' }), [
+    /^Made for 3650 days;/,
+    /^$/,
+    /^ {2}ca\.crt {14}the CA, new: /,
+    /^ {2}ca\.key +its key/,
+    /default-server\.crt {2}member default, for its clients$/,
+    /default-peer\.crt +member default, for the other/,
+    /root-client\.crt +client root$/,
+    /^$/,
+    /^Flags of member default/,
+    /^$/,
+    '--cert-file=default-server.crt --key-file=default-server.key',
+    '--trusted-ca-file=ca.crt --client-cert-auth',
+    '--peer-cert-file=default-peer.crt --peer-key-file=default-peer.key',
+    '--peer-trusted-ca-file=ca.crt',
+    /--peer-cert-allowed-cn=\w/,
+    /^$/,
+    'A client:',
+    /^$/,
+    '--cacert=ca.crt',
+    '--cert=root-client.crt --key=root-client.key endpoint health',
+  ]);
+  const added = await lines({ members: ['b= *.Example.com ,::1,x'], days: '1' });
+  t.match(added.join('\n'), /the CA, which was there[^]*allowed-cn=\S+\n$/);
+  await make({ clients: ['alice', 'alice'] });
+  t.equal(names().length, 7);
+  for (const host of ['a_b', '-a', 'a-', 'a*.b'])
+    await t.rejects(make({ members: [`c=${host}`] }), {
+      code: 'INVALID_OPTIONS',
+      message: `"${host}" of member c is neither`,
+    });
+  for (const days of ['0', '3651', '1.5']) await t.rejects(make({ days }), { message: `--days: "${days}" is not` });
 });

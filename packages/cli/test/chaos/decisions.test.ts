@@ -1,8 +1,11 @@
 /** The decisions of `flotilla chaos`. `test/e2e/failover/chaos.long.test.ts` runs the command. */
 import type { ElectionStatus } from '@flotilla/api';
-import { chooseTargets, findDegradations, verificationLines, verifyHistory } from '@flotilla/cli';
 import type { ClusterView } from '@flotilla/cluster/observe';
 import t from 'tap';
+import { chooseTargets, findDegradations } from '../../dist/chaos/preconditions.js';
+import { verificationLines } from '../../dist/chaos/report.js';
+import { waitLimitMs } from '../../dist/chaos/rounds.js';
+import { verifyHistory } from '../../dist/chaos/verify.js';
 
 const [a, b, c] = [
   { name: 'a', revision: 10 },
@@ -45,6 +48,27 @@ t.test('the verification finds each kind of violation, and nothing else', async 
 t.test('the report names the writes that are lost', async (t) => {
   const lines = verificationLines(verifyHistory({ ...whole, stored: [a] }));
   t.strictSame(lines, ['Acknowledged writes that are not in the store: 2 (b, c)']);
+});
+
+t.test('the report has a line for each kind of violation, with at most ten names', async (t) => {
+  const names = (length: number) => Array.from({ length }, (_, i) => String(i));
+  const found = {
+    lostWrites: [],
+    missingEvents: names(10),
+    duplicateEvents: names(11),
+    reorderedEvents: ['a'],
+    phantomEvents: ['b'],
+  };
+  t.strictSame(verificationLines({ ...found, ok: false, acknowledgedWrites: 0, watchEvents: 0 }), [
+    'Watch events that never arrived: 10 (0, 1, 2, 3, 4, 5, 6, 7, 8, 9)',
+    'Watch events that arrived twice: 11 (0, 1, 2, 3, 4, 5, 6, 7, 8, 9, …)',
+    'Watch events that arrived out of order: 1 (a)',
+    'Watch events of writes that are not in the store: 1 (b)',
+  ]);
+});
+
+t.test("a recovery may take three minutes, and the elections' TTL in addition", async (t) => {
+  t.strictSame([waitLimitMs({}), waitLimitMs({ config: { electionTtlSeconds: 15 } })], [180_000, 195_000]);
 });
 
 function clusterWith(counts: { brain: number; scheduler: number; controllers: number }) {
@@ -125,4 +149,16 @@ t.test("a cluster is degraded by anything of its own that is down, but not by a 
     t.strictSame(findDegradations({ running: replicated, view: { ...view, ...change }, paused: [] }), expected);
   }
   t.strictSame(findDegradations({ running: replicated, view, paused: ['brain-2'] }), ['brain-2 is paused']);
+  const starting = {
+    ready: false,
+    processes: replicated.processes.map((one) => (one.name === 'brain-1' ? { ...one, state: 'waiting' } : one)),
+  };
+  t.strictSame(
+    findDegradations({
+      running: starting,
+      view: { ...view, members: [{ ...member, status: 'no leader' }] },
+      paused: [],
+    }),
+    ['it is still starting', 'brain-1 is not ready (waiting)', 'member host:1 has no leader'],
+  );
 });

@@ -15,10 +15,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
-import { chooseRunning, runDown } from '@flotilla/cli';
 import { etcdctlEnvironment, prepareStateDirectory, processIdentity, stateDirectory } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
-import { kubeconfigOfEnvironment } from '../../dist/cluster-choice/choose-cluster.js';
+import { chooseRunning, kubeconfigOfEnvironment } from '../../dist/cluster-choice/choose-cluster.js';
+import { runDown } from '../../dist/local-cluster/down.js';
 
 const somebodyElse = 65_534;
 const needsRoot = process.getuid?.() === 0 ? false : 'only root can make files of another user';

@@ -1,12 +1,9 @@
-import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import t, { type Test } from 'tap';
-
-const flotilla = fileURLToPath(new URL('../../bin/flotilla.js', import.meta.url));
+/** `flotilla simulate`. */
+import { failure, output, rows } from '../support/flotilla.ts';
+import t from 'tap';
+import { simulationPicture, simulationTables } from '../../dist/scheduling/simulation-view.js';
+import { pod, serveApi } from '../support/api.ts';
+import { write } from '../support/home.ts';
 
 const snapshot = `
 apiVersion: v1
@@ -32,15 +29,7 @@ spec:
 `;
 
 t.test('a simulation says where pods would go, and how many more fit', async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), 'simulate-'));
-  t.teardown(() => rm(directory, { recursive: true }));
-  const [file, filename] = [join(directory, 'snapshot.yaml'), join(directory, 'web.yaml')];
-  await writeFile(file, snapshot);
-  const run = async (replicas: number): Promise<string> => {
-    await writeFile(filename, manifest(replicas));
-    const args = [flotilla, 'simulate', '--snapshot', file, '-f', filename];
-    return (await promisify(execFile)(process.execPath, args)).stdout;
-  };
+  const run = (replicas: number): Promise<string> => simulated(manifest(replicas));
   t.match(await run(2), /All 2 fit, and 4 more like the last one\.$/m);
   const tooMany = await run(8);
   t.match(tooMany, /2 of 8 would wait\.$/m);
@@ -51,19 +40,19 @@ t.test('a simulation says where pods would go, and how many more fit', async (t)
 });
 
 /** The output of a simulation of the manifest on the snapshot above, with these further items. */
-async function simulated(t: Test, objects: string, items = '', ...flags: string[]): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), 'simulate-'));
-  t.teardown(() => rm(directory, { recursive: true }));
-  const [file, filename] = [join(directory, 'snapshot.yaml'), join(directory, 'manifest.yaml')];
-  await writeFile(file, snapshot + items);
-  await writeFile(filename, objects);
-  const args = [flotilla, 'simulate', '--snapshot', file, '-f', filename, ...flags];
-  return (await promisify(execFile)(process.execPath, args)).stdout;
+function simulated(objects: string, items = '', ...flags: string[]): Promise<string> {
+  return output([
+    'simulate',
+    '--snapshot',
+    write('snapshot.yaml', snapshot + items),
+    '-f',
+    write('manifest.yaml', objects),
+    ...flags,
+  ]);
 }
 
 t.test('a CronJob counts as one Job, and a DaemonSet has a pod for each node that it may use', async (t) => {
   const said = await simulated(
-    t,
     `
 apiVersion: batch/v1
 kind: CronJob
@@ -103,7 +92,6 @@ const claim = 'accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi
 
 t.test('claims of the manifest and of ephemeral volumes get volumes of the default class', async (t) => {
   const said = await simulated(
-    t,
     `
 {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data}, spec: {${claim}}}
 ---
@@ -139,7 +127,6 @@ spec:
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: disks, operator: Exists}]}]}}
 ---`;
   const said = await simulated(
-    t,
     `${['one', 'two', 'three'].map(volume).join('')}
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -171,12 +158,12 @@ t.test('a simulation leaves the room alone that was promised to a waiting pod', 
   spec: {priority: 10, containers: [{name: c, resources: {requests: {cpu: "1"}}}]}
   status: {nominatedNodeName: b}
 `;
-  t.match(await simulated(t, manifest(2), promised), /All 2 fit, and 1 more like the last one\.$/m);
+  t.match(await simulated(manifest(2), promised), /All 2 fit, and 1 more like the last one\.$/m);
 });
 
 t.test('a pod for another scheduler is not judged by the profile of the first pod', async (t) => {
   const other = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {schedulerName: other, containers: [{name: c, image: c}]}}`;
-  await t.rejects(simulated(t, `${manifest(1)}---\n${other}`), /the pod is for the scheduler other/);
+  await t.rejects(simulated(`${manifest(1)}---\n${other}`), /the pod is for the scheduler other/);
 });
 
 t.test(
@@ -193,7 +180,7 @@ t.test(
       /spec: \{containers.*/,
       'spec: {runtimeClassName: vm, containers: [{name: c, image: web}]}',
     );
-    t.match(await simulated(t, plain, admitting), /All 1 fit, and 3 more like the last one\.$/m);
+    t.match(await simulated(plain, admitting), /All 1 fit, and 3 more like the last one\.$/m);
   },
 );
 
@@ -208,7 +195,7 @@ t.test('a changed Deployment replaces its own pods, and its priority class decid
   spec: {nodeName: b, priority: 10, containers: [{name: c, resources: {requests: {cpu: "1"}}}]}
 `;
   const urgent = manifest(3).replace('spec: {containers', 'spec: {priorityClassName: high, containers');
-  const result: unknown = JSON.parse(await simulated(t, urgent.replace('300m', '"1"'), running, '-o', 'json'));
+  const result: unknown = JSON.parse(await simulated(urgent.replace('300m', '"1"'), running, '-o', 'json'));
   t.match(result, {
     pods: [{ node: 'b' }, { node: 'a' }, { node: 'a' }],
     evictions: [{ pod: 'default/there', node: 'a', afterwards: { outcome: 'gone' } }],
@@ -229,12 +216,144 @@ t.test('a manifest without replicas keeps their number, and handwritten nodes ge
   const term = '{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}';
   const affinity = `{podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [${term}]}}`;
   const apart = manifest(1).replace('replicas: 1', '').replace('{containers', `{affinity: ${affinity}, containers`);
-  t.match(await simulated(t, apart, node + running.join('')), /^1 of 4 would wait\.$/m);
+  t.match(await simulated(apart, node + running.join('')), /^1 of 4 would wait\.$/m);
 });
 
 t.test('a misspelled kind and a malformed node are errors that name them', async (t) => {
   const misspelled = `${manifest(1)}---${manifest(99).replace('Deployment', 'Deploymnet')}`;
-  await t.rejects(simulated(t, misspelled), /no matches for kind "Deploymnet"/);
+  await t.rejects(simulated(misspelled), /no matches for kind "Deploymnet"/);
   const node = '- {apiVersion: v1, kind: Node, metadata: {name: c}, spec: {taints: none}}';
-  await t.rejects(simulated(t, manifest(1), node), /snapshot.yaml: Node c: .*taints/);
+  await t.rejects(simulated(manifest(1), node), /snapshot.yaml: Node c: .*taints/);
+});
+
+t.test('without a manifest it asks how many nodes the work needs, and whether it survives a failure', async (t) => {
+  const asked = async (flags: string) =>
+    (await output(`simulate --snapshot ${write('snapshot.yaml', snapshot)}${flags}`)).match(/needs|survive|All \d/g);
+  const file = write('manifest.yaml', manifest(1));
+  const cases = {
+    '': 'needs survive',
+    ' --compact': 'needs',
+    ' --failures': 'survive',
+    [` -f ${file}`]: 'All 1',
+    [` -f ${file} --compact`]: 'All 1 needs',
+  };
+  for (const [flags, expected] of Object.entries(cases)) t.equal((await asked(flags))?.join(' '), expected, flags);
+  t.match(await output('simulate --snapshot snapshot.yaml -o picture'), /^NODE +CPU[^]*\na +█{10}░{10} {2}50%/);
+  t.equal(await failure('simulate --snapshot manifest.yaml'), `manifest.yaml has no nodes`);
+  t.match(await simulated(manifest(0)), /manifest\.yaml would make no pods\.\n$/);
+  const others =
+    '{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}\n---\n{apiVersion: example.com/v1, kind: Widget, metadata: {name: a}}';
+  await t.rejects(simulated(others), /manifest\.yaml has no pods and nothing that makes pods/);
+});
+
+t.test('a workload replaces only its own pods, and a Node of the manifest is added', async (t) => {
+  const owned = (name: string, kind: string, owner: string, { namespace = 'default', phase = 'Running' } = {}) => {
+    const metadata = {
+      name,
+      namespace,
+      ownerReferences: [{ apiVersion: 'apps/v1', kind, name: owner, uid: 'u', controller: true }],
+    };
+    return `- ${JSON.stringify({ apiVersion: 'v1', ...pod(name, { metadata, spec: { nodeName: 'b' }, status: { phase } }) })}\n`;
+  };
+  for (const kind of ['StatefulSet', 'ReplicaSet']) {
+    const pods = [
+      owned('web-0', kind, 'web'),
+      owned('web-1', kind, 'web'),
+      owned('ended', kind, 'web', { phase: 'Failed' }),
+      owned('db-0', kind, 'db'),
+      owned('job', 'Job', 'web'),
+      owned('web-0', kind, 'web', { namespace: 'shop' }),
+    ];
+    const unscaled = manifest(1).replace('replicas: 1', '').replace('Deployment', kind);
+    t.match(await simulated(unscaled, pods.join('')), /^POD +NODE\n(default\/web-\S+ +b\n){2}\nAll 2 fit/, kind);
+  }
+  const sized = (name: string, cpu: string): string =>
+    `{apiVersion: v1, kind: Pod, metadata: {name: ${name}}, spec: {containers: [{name: c, image: c, resources: {requests: {cpu: "${cpu}"}}}]}}`;
+  t.match(await simulated(sized('there', '2')), /^default\/there +a$/m);
+  t.match(await simulated(sized('other', '2'), '', '-n', 'shop'), /^shop\/other +waits/m);
+  const node =
+    '{apiVersion: v1, kind: Node, metadata: {name: c}, status: {allocatable: {cpu: "2", pods: "9"}, capacity: {cpu: "2", pods: "9"}}}';
+  t.match(await simulated(`${sized('other', '2')}\n---\n${node}`), /^default\/other +c$/m);
+});
+
+t.test('without a snapshot it asks the cluster, with its defaults for requests', async (t) => {
+  const { put } = await serveApi(t);
+  const room = { cpu: '1', memory: '4Gi', pods: '110' };
+  const limits = [{ type: 'Container', defaultRequest: { cpu: '500m' } }];
+  await put(
+    { kind: 'Node', metadata: { name: 'n' }, status: { allocatable: room, capacity: room } },
+    { kind: 'LimitRange', metadata: { name: 'defaults' }, spec: { limits } },
+  );
+  t.match(
+    await output(`simulate -f ${write('pod.json', { apiVersion: 'v1', ...pod('p') })}`),
+    /\nAll 1 fit, and 1 more like/,
+  );
+});
+
+t.test('the result is printed as tables or as a picture, followed by the verdicts', async (t) => {
+  const share = (requested: number, allocatable: number) => ({ requested, allocatable });
+  const stranded = [{ pod: 'p', why: 'no room' }];
+  const usage = [
+    { node: 'a', cpu: share(1, 4), memory: share(3, 2), pods: 2 },
+    { node: 'b', cpu: share(0, 0), memory: share(0, 1), pods: 0 },
+  ];
+  const simulation = {
+    pods: [{ pod: 'new', outcome: 'fits', node: 'a' }],
+    more: 10_000,
+    evictions: [{ pod: 'old', node: 'a', by: 'new', afterwards: { outcome: 'gone' } }],
+    failures: [
+      { kind: 'node', name: 'a', moved: 3, stranded },
+      { kind: 'node', name: 'b', moved: 0, stranded: [] },
+      { kind: 'zone', name: 'b', moved: 0, stranded },
+    ],
+    compaction: {
+      nodes: 1,
+      usableNodes: 2,
+      sumOfRequests: 2,
+      trials: [{ nodes: 3 }, { nodes: 1 }],
+      unschedulable: ['big', 'bigger'],
+      pending: ['late'],
+      usage: usage.slice(1),
+    },
+    usage,
+  };
+  const verdicts = [
+    'All 1 fit, and 10000 or more more like the last one.',
+    '1 pod would be evicted.',
+    'The work needs 1 node (1 to 3 in 2 trials), and has 2. Its requests add up to 2 nodes.',
+    'Not counted: 2 pods that no node can hold, such as big.',
+    'Not counted: 1 pod left pending, such as late.',
+    'It does not survive the loss of one node, in 1 of 2 cases.',
+    'It does not survive the loss of one zone, in 1 of 1 case.',
+  ];
+  t.strictSame(rows(simulationTables(simulation as never)), [
+    'POD | NODE',
+    'new | a',
+    '',
+    'EVICTED | FROM | BY | AFTERWARDS',
+    'old | a | new | gone: no controller replaces it',
+    '',
+    'LOSS OF | MOVED | STRANDED | FOR EXAMPLE',
+    'node a | 3 | 1 | p: no room',
+    'zone b | 0 | 1 | p: no room',
+    '',
+    ...verdicts,
+  ]);
+  const empty = `b | ${'░'.repeat(20)} | 0% | ${'░'.repeat(20)} | 0% | 0`;
+  t.strictSame(rows(simulationPicture(simulation as never)), [
+    'NODE | CPU | MEMORY | PODS',
+    `a | ${'█'.repeat(5)}${'░'.repeat(15)}  25% | ${'█'.repeat(20)} 150% | 2 | evicts old, its loss strands 1 pod`,
+    empty,
+    '',
+    'COMPACTED | CPU | MEMORY | PODS',
+    empty,
+    '',
+    ...verdicts,
+  ]);
+  const quiet = { pods: [], evictions: [], usage: [] };
+  t.equal(
+    simulationTables({ ...quiet, failures: simulation.failures.slice(1, 2) } as never),
+    'It survives the loss of any one node.\nThe cluster has no zones.',
+  );
+  t.match(simulationPicture({ ...quiet, pods: simulation.pods } as never), /PODS\n\nAll 1 fit\.$/);
 });

@@ -1,5 +1,5 @@
-import { createLiveScreen } from '@flotilla/cli';
 import t from 'tap';
+import { createLiveScreen } from '../../dist/terminal/screen.js';
 
 function terminal(rows: number, columns: number) {
   const written: string[] = [];

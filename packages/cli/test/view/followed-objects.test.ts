@@ -1,7 +1,7 @@
 import { pods } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
-import { followObjects } from '@flotilla/cli';
 import t from 'tap';
+import { followObjects } from '../../dist/view/followed-objects.js';
 
 t.test('many pods are counted without a watch, and followed again when they are few', async (t) => {
   const server = createMemoryServer();

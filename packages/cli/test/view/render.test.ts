@@ -1,7 +1,8 @@
 import type { ElectionStatus } from '@flotilla/api';
-import { renderChanges, renderSummary, renderView, scheduledBetween } from '@flotilla/cli';
 import type { ClusterView } from '@flotilla/cluster/observe';
 import t from 'tap';
+import { renderChanges, renderView, scheduledBetween } from '../../dist/view/render.js';
+import { renderSummary } from '../../dist/view/summary.js';
 
 const pod = { name: 'web-1', namespace: 'default', status: 'Running', ready: true, node: 'n1', address: '127.1.0.1' };
 
@@ -203,4 +204,99 @@ t.test('a dead leader is never said to lead, and the cluster is not called well'
   t.match(renderSummary({ ...view, elections: [ended] }, terminal)[0], 'all is well', "a user's program may end");
   const theirs = renderSummary({ ...view, elections: [{ ...scheduler, name: 'mine' }] }, terminal).join('\n');
   t.match(theirs, /\nelection +mine: scheduler-1 leads since 11:00:00/);
+});
+
+t.test('the live picture lists causes before their effects, and at most four lines of them', async (t) => {
+  const top = (change: Partial<ClusterView>, more: object = {}) =>
+    renderSummary({ ...view, ...change }, { ...terminal, ...more })
+      .join('\n')
+      .split('\n\n')[0]
+      ?.split('\n');
+  const down = { endpoint: 'm', status: 'down', term: 0, revision: 0 } as const;
+  const pods = ['Succeeded', 'Terminating', 'Pending'].map((status) => ({ ...pod, status, ready: false, node: '' }));
+  const nodes = [{ name: 'n1', ready: false }];
+  const causes = ['! the store has no leader', '! no API server answers', '! member m does not answer'];
+  t.strictSame(top({ members: [down], apiAnswers: false, nodes }), [
+    'Cluster local: 4 problems',
+    ...causes,
+    '! node n1 is not ready',
+  ]);
+  t.strictSame(top({ members: [down], apiAnswers: false, nodes, pods }), [
+    'Cluster local: 5 problems',
+    ...causes,
+    '… and 2 more',
+  ]);
+  t.strictSame(top({ pods }), ['Cluster local: 1 problem', '! pod default/web-1 has no node']);
+  t.strictSame(
+    top({ pods: [{ ...pod, status: 'Pending', ready: false }] })?.[1],
+    '! pod default/web-1 is not ready (Pending)',
+  );
+  t.strictSame(
+    [22, 21].map((columns) => top({ nodes }, { columns })),
+    [
+      ['Cluster local: 1 prob…', '! node n1 is not ready'],
+      ['Cluster local: 1 pro…', '! node n1 … not ready'],
+    ],
+  );
+});
+
+t.test("a component's line has its restarts and its leader, and pods need three rows", async (t) => {
+  const picture = (change: Partial<ClusterView>, more: object = {}) =>
+    renderSummary({ ...view, ...change }, { ...terminal, ...more }).join('\n');
+  const processes = [1, 2].map((restarts) => ({
+    name: `s${restarts}`,
+    component: 'scheduler',
+    pid: 1,
+    state: restarts === 1 ? 'ready' : 'waiting',
+    restarts,
+  }));
+  const change = (holder: string) => ({ time: new Date(2020, 2, 4, 5, 6, 7).toISOString(), holder });
+  const leading = (election: object) =>
+    /^scheduler +1\/2 ready +3 restarts, (.*)/m.exec(
+      picture({ elections: [{ ...scheduler, holder: 'a', ...election }] }, { processes, columns: 200 }),
+    )?.[1];
+  t.strictSame(
+    [
+      { changes: [] },
+      { changes: [change('a')] },
+      { changes: ['a', '', 'b', 'c'].map(change) },
+      { state: 'vacant', changes: [] },
+      { state: 'vacant', changes: ['', 'a', 'b'].map(change) },
+    ].map(leading),
+    [
+      'a leads',
+      'a leads since Mar 04 05:06:07',
+      'a leads since Mar 04 05:06:07, after b, c',
+      'nobody leads',
+      'nobody leads, after a, b',
+    ],
+  );
+  t.match(
+    renderView({ ...view, elections: [{ ...scheduler, state: 'overdue', changes: [change('')] }] }, []),
+    /nobody \(scheduler-1 is overdue\) +Mar 04 05:06:07 nobody\n/,
+  );
+  t.match(picture({ nodes: [], counted: { nodes: 600 } }), /\nnodes +600 +too many to follow/);
+  t.notMatch(picture({ apiAnswers: false }), /^(nodes|pods) /m);
+  t.match(picture({ pods: [] }), /ready\n\nkubectl get pods$/);
+  t.strictSame(
+    [15, 16].map((rows) => picture({}, { rows }).includes('default/web-1')),
+    [false, true],
+  );
+});
+
+t.test('empty tables are left out, and what comes back is said', async (t) => {
+  t.match(
+    renderView({ ...view, elections: [], pods: [], nodes: [{ name: 'n1', ready: false }] }, []),
+    /10\n\nNODE +STATE\nn1 +NotReady$/,
+  );
+  const store = { ...scheduler, name: 'store', method: 'raft' } as const;
+  const empty = { ...view, members: [], elections: [], nodes: [], pods: [] };
+  t.strictSame(renderChanges({ ...empty, members: view.members, apiAnswers: false }, view), ['the API answers']);
+  t.strictSame(renderChanges(empty, { ...view, elections: [store, { ...scheduler, state: 'vacant' }] }), [
+    'member 127.0.0.1:1 is leader of term 2',
+    'member 127.0.0.1:2 is follower',
+    'kube-scheduler is led by nobody',
+    'node n1 is Ready',
+    'pod default/web-1: Running, ready on n1',
+  ]);
 });

@@ -1,0 +1,29 @@
+/** `flotilla brain restore` and `brain snapshot status` check what they are given. The store's own tests restore real snapshots. */
+import { home, write } from '../support/home.ts';
+import { existsSync } from 'node:fs';
+import t from 'tap';
+import { help, restore, snapshot } from '../../dist/brain/brain.js';
+
+void t.test('the snapshot comes first, and the flags are checked before it is read', async (t) => {
+  const code = 'INVALID_OPTIONS';
+  for (const argv of [[], ['--data-dir', 'd']])
+    await t.rejects(restore(argv), { code, message: /^name the snapshot first/ });
+  for (const flag of ['--bump-revision=1', '--mark-compacted'])
+    await t.rejects(restore(['file-', flag]), { code, message: /go together/ });
+  for (const argv of [['save', 'file'], ['status'], ['status', '-w']])
+    await t.rejects(snapshot(argv), { code, message: /^name the snapshot: / });
+  await t.rejects(snapshot(['status', 'file', '--write-out=table']), { message: /"table" is neither simple nor json/ });
+  await t.rejects(snapshot(['status', write('file-', 'nonsense')]), { message: /file-/ });
+  await t.rejects(restore(['file-', '--data-dir', `${home}/data`, '--bump-revision=1', '--mark-compacted']), {
+    message: /file-/,
+  });
+  t.equal(existsSync(`${home}/data/member`), false);
+});
+
+void t.test('the help explains each flag', async (t) => {
+  t.match(
+    help.restore,
+    /^flotilla brain restore FILE: [^]*ETCD_[^]*--bump-revision[^]*increase the revision[^]*--mark-compacted[^]*requires --bump-revision/,
+  );
+  t.match(help.snapshot, /^flotilla brain snapshot status FILE: [^]*--write-out[^]*simple or json/);
+});

@@ -1,0 +1,250 @@
+/** `flotilla compose ps`, `logs`, `exec`, `config` and `convert`. */
+import { eventually, failure, flotilla, output, rows, start } from '../support/flotilla.ts';
+import { execFileSync } from 'node:child_process';
+import { readFileSync, statSync } from 'node:fs';
+import t from 'tap';
+import { parseAllDocuments } from 'yaml';
+import { listOf, refuse } from '../support/api.ts';
+import { container, serveProject } from '../support/compose.ts';
+import { emptyHome, home, write } from '../support/home.ts';
+
+t.afterEach(emptyHome);
+
+void t.test("ps describes each replica in Docker's terms", async (t) => {
+  const exited = (exitCode: number) => ({ terminated: { exitCode } });
+  const probed = { spec: { containers: [{ image: 'app:1', readinessProbe: {} }] } };
+  /** The service's name, its status, its pod, and the state and the status that ps shows. */
+  const cases: readonly (readonly [string, object | undefined, object | undefined, string])[] = [
+    ['up', {}, { status: container({ running: {} }, { lastState: exited(1) }) }, 'running Up'],
+    ['healthy', {}, { ...probed, status: container({ running: {} }) }, 'running Up (healthy)'],
+    ['starting', undefined, { status: container({ running: {} }, { ready: false }) }, 'running Up (health: starting)'],
+    [
+      'sick',
+      { phase: 'Unhealthy' },
+      { status: container({ running: {} }, { ready: false }) },
+      'running Up (unhealthy)',
+    ],
+    ['crashing', {}, { status: container({ waiting: {} }, { lastState: exited(2) }) }, 'restarting Restarting (2) 2'],
+    ['done', {}, { status: { phase: 'Succeeded', ...container(exited(0)) } }, 'exited Exited (0) 0'],
+    ['failed', {}, { status: { phase: 'Failed', ...container(exited(3)) } }, 'exited Exited (3) 3'],
+    ['pulling', {}, { status: container({ waiting: { reason: 'ErrImagePull' } }) }, 'created ErrImagePull'],
+    ['unplaced', { message: 'no node fits' }, { status: {} }, 'created no node fits'],
+    ['new', undefined, {}, 'created Pending'],
+    ['leaving', {}, { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }, 'removing Stopping'],
+    ['unseen', undefined, undefined, 'created Starting'],
+    ['waiting', { phase: 'Waiting', message: 'for db' }, undefined, 'created Waiting: for db'],
+    ['stopped', { phase: 'Stopped' }, undefined, 'exited Stopped'],
+  ];
+  const { api } = await serveProject(t, Object.fromEntries(cases.map(([name]) => [name, {}])));
+  const service = (name: string, status?: object, replicas = 1) => ({
+    metadata: { name },
+    spec: { replicas, task: { image: 'wanted:1' } },
+    status,
+  });
+  const replica = (name: string, { metadata, ...fields }: { metadata?: object }) => ({
+    metadata: { name: `${name}-p`, labels: { 'compose.flotilla.dev/service': name }, ...metadata },
+    spec: { nodeName: 'n', containers: [{ image: 'app:1' }] },
+    ...fields,
+  });
+  api.routes.set(
+    '/apis/compose.flotilla.dev/v1alpha1/namespaces/shop/stackservices',
+    listOf(...cases.map(([name, status]) => service(name, status)), service('none', {}, 0)),
+  );
+  api.routes.set(
+    '/api/v1/namespaces/shop/pods',
+    listOf(...cases.flatMap(([name, , pod]) => (pod ? [replica(name, pod)] : []))),
+  );
+  const all = rows(await output('compose ps -a --format json')).map(
+    (line) => JSON.parse(line) as Record<string, string>,
+  );
+  t.strictSame(
+    all.map(({ State, Status, ExitCode }) => [State, Status, ExitCode].join(' ').trim()),
+    cases.map((one) => one[3]),
+  );
+  t.strictSame(all.at(-1), {
+    Service: 'stopped',
+    Image: 'wanted:1',
+    Ports: '',
+    Name: '',
+    Node: '',
+    State: 'exited',
+    Status: 'Stopped',
+  });
+  t.strictSame(rows(await output('compose ps up healthy done')), [
+    'NAME | IMAGE | SERVICE | NODE | STATUS | PORTS',
+    'up-p | app:1 | up | n | Up',
+    'healthy-p | app:1 | healthy | Up (healthy)',
+  ]);
+  t.equal(await output('compose ps --services --status exited --status removing'), 'done\nfailed\nleaving\nstopped\n');
+  t.equal(await output('compose ps -q up unseen'), 'up-p\n');
+});
+
+void t.test("logs prints each replica's lines behind its name", async (t) => {
+  const { api, statuses } = await serveProject(t, { db: {}, worker: { scale: 2 }, idle: {} });
+  t.equal(await output('compose logs -f'), '');
+  statuses['idle'] = { phase: 'Ready' };
+  await output('compose up -d');
+  const cases = {
+    '': ['db-1      | log', 'worker-1  | log', 'worker-2  | log'],
+    ' worker --index 2 -n 10 -t': ['worker-2  | log timestamps=true&tailLines=10'],
+    ' db --no-log-prefix --since 2026-01-01T00:00:00.5Z': ['log sinceTime=2026-01-01T00%3A00%3A00Z'],
+  };
+  for (const [words, lines] of Object.entries(cases))
+    t.equal(await output(`compose logs${words}`), `${lines.join('\n')}\n`);
+  await output('compose logs db --since 42h');
+  t.equal(Math.round((Date.now() - Date.parse(api.requests.at(-1)?.query['sinceTime'] ?? '')) / 3_600_000), 42);
+  for (const value of ['x1', '1x'])
+    t.equal(await failure(`compose logs -n ${value}`), `--tail takes a number or all, not ${value}`);
+  t.equal(await failure('compose logs --since soon'), '--since takes a time or a duration like 42m, not soon');
+
+  const path = (name: string): string => `/api/v1/namespaces/shop/pods/${name}/log`;
+  api.routes.set(path('db-p1'), '10%\r99%\r\n');
+  api.routes.set(path('worker-p1'), refuse(404, 'NotFound'));
+  api.routes.set(path('worker-p2'), refuse(403, 'Forbidden'));
+  t.strictSame(await flotilla('compose logs'), {
+    code: 0,
+    stdout: 'db-1      | 10%\ndb-1      | 99%\n',
+    stderr: 'warning: the log of worker-2: Forbidden\n',
+  });
+});
+
+void t.test('logs has a color for each replica on a terminal, unless that is turned off', async (t) => {
+  await serveProject(t, { a: {}, b: {} });
+  await output('compose up -d');
+  const { isTTY } = process.stdout;
+  process.stdout.isTTY = true;
+  const logs = [
+    await output('compose logs'),
+    await output('compose logs a --no-color'),
+    await output('compose logs a', { env: { NO_COLOR: '1' } }),
+  ];
+  process.stdout.isTTY = isTTY;
+  t.strictSame(logs, ['\x1b[36ma-1  | \x1b[0mlog\n\x1b[33mb-1  | \x1b[0mlog\n', 'a-1  | log\n', 'a-1  | log\n']);
+});
+
+void t.test('logs --follow prints each run of a container once, until the services are gone or Ctrl-C', async (t) => {
+  const { api } = await serveProject(t, { a: {}, b: {} });
+  await output('compose up -d');
+  const [both, one] = [start('compose logs -f'), start('compose logs -f b -n 3')];
+  await one.printed(/b-1/);
+  t.hasStrict(await one.pressCtrlC(), { code: 0, stdout: 'b-1  | log follow=true&tailLines=3\n' });
+  await both.printed(/b-1/);
+  await output('compose down a');
+  await api.setStatus(
+    'Pod',
+    { namespace: 'shop', name: 'b-p1' },
+    container({ waiting: {} }, { restartCount: 1, lastState: { terminated: { exitCode: 1 } } }),
+  );
+  await both.printed(/b-1[^]*b-1/);
+  await output('compose down');
+  t.strictSame((await both.ended).stdout.match(/^\S+/gm)?.sort(), ['a-1', 'b-1', 'b-1']);
+});
+
+void t.test('exec runs a command in a running replica, and ends with its exit code', async (t) => {
+  const cluster = await serveProject(t, { web: { scale: 2 }, db: {} });
+  t.equal(await failure('compose exec web ls'), 'service web is not running');
+  await output('compose up -d');
+  await cluster.exit('db', 0);
+  t.equal(await failure('compose exec db ls'), 'service db is not running');
+  t.equal(await failure('compose exec --index 3 web ls'), 'replica 3 of service web is not running');
+  await output('compose exec -it web ls -e', { piped: 'input' });
+  t.strictSame(cluster.executions.pop(), { pod: 'web-p1', command: ['ls', '-e'], input: Buffer.from('input') });
+
+  cluster.exitCode = 7;
+  const words = [
+    ...`compose exec --index 2 -w ${home} -e`.split(' '),
+    'A=a b',
+    '-e',
+    'B',
+    '-e',
+    'UNSET',
+    'web',
+    'sh',
+    '-c',
+    'echo "$PWD $A $B ${UNSET-none}"',
+  ];
+  t.strictSame(await flotilla(words, { env: { B: 'inherited' } }), { code: 7, stdout: '', stderr: 'it failed\n' });
+  const { pod, command: [program = '', ...args] = [] } = cluster.executions.pop() ?? {};
+  t.strictSame([pod, execFileSync(program, args, { encoding: 'utf8' })], ['web-p2', `${home} a b inherited none\n`]);
+
+  cluster.exitCode = undefined;
+  const endless = start('compose exec web sleep');
+  await eventually(() => cluster.executions.length > 0);
+  t.equal((await endless.pressCtrlC()).code, 130);
+});
+
+const file = `
+services:
+  web: {image: "web:\${TAG}", depends_on: [db], environment: {ANSWER: "yes"}}
+  db: {build: ., volumes: [data:/data], secrets: [key]}
+  debug: {image: debug, profiles: [tools, debug]}
+  trace: {image: trace, profiles: [tools]}
+volumes: {data: {}, unused: {}}
+secrets: {key: {external: true}}
+`;
+
+void t.test('config prints the merged project, or one of its lists', async (t) => {
+  write('compose.yaml', file);
+  const config = async (words: string) =>
+    (await output(`compose ${words}`, { env: { TAG: '1' } })).trim().split('\n').sort().join(' ');
+  const cases = {
+    'config --services': 'db web',
+    'config web --images': 'shop-db web:1',
+    '-p blog config db --images': 'blog-db',
+    '--profile debug config --services': 'db debug web',
+    'config --volumes': 'data',
+    'config --networks': 'default',
+    'config -q': '',
+  };
+  for (const [words, expected] of Object.entries(cases)) t.equal(await config(words), expected, words);
+  t.equal(await output('compose config --profiles'), 'debug\ntools\n');
+  t.match(await output(`compose --env-file ${write('vars', 'TAG=2')} config --environment`), /^TAG=2$/m);
+  t.match(await flotilla('compose config'), {
+    stdout: /^name: shop\n[^]*ANSWER: "yes"\n[^]*\S\n$/,
+    stderr: /^warning: .*TAG/,
+  });
+  t.equal(
+    await output(`compose -f compose.yaml -f - --project-directory ${home} -p x config web --images`, {
+      piped: 'services: {web: {image: piped}}',
+    }).then((text) => text.includes('piped\n')),
+    true,
+  );
+  t.equal(await output('compose config --format json -o out.json'), '');
+  t.match(readFileSync('out.json', 'utf8'), /^{\n {2}"name": "shop",[^]*}\n$/);
+  t.equal(statSync('out.json').mode & 0o777, 0o600);
+});
+
+void t.test('convert prints plain manifests, and warns of what another cluster will lack', async (t) => {
+  write('compose.yaml', file);
+  const { stdout, stderr } = await flotilla('compose convert web', { env: { TAG: '1' } });
+  const objects = parseAllDocuments(stdout).map((document) => document.toJS() as { kind: string });
+  t.strictSame(objects[0], { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
+  t.strictSame(
+    ['PersistentVolumeClaim', 'Job'].map((kind) => objects.filter((one) => one.kind === kind).length),
+    [1, 2],
+  );
+  t.match(
+    stderr,
+    /^warning: the cluster must be able to pull shop-db: build it, and push it to a registry\nwarning: the Secret key is external, and must exist\n$/m,
+  );
+  t.notMatch(stderr, 'pull web');
+});
+
+void t.test("a stranger's compose file can't write control characters to the terminal", async (t) => {
+  const escapes = String.raw`\e]0;title\a\e[2K\x9b1A\r`;
+  write(
+    'compose.yaml',
+    `services: {web: {image: "${escapes}", profiles: ["${escapes}"], labels: {"${escapes}": a}, build: .}}`,
+  );
+  write('unknown.yaml', `services: {web: {"${escapes}": a}}`);
+  const results = [];
+  for (const words of ['config', 'config --format json', 'config --images', 'convert', '-f unknown.yaml config'])
+    results.push(await flotilla(`compose --profile * ${words}`));
+  const printed = results.map(({ stdout, stderr }) => stdout + stderr).join('');
+  t.strictSame(
+    results.map(({ code }) => code),
+    [0, 0, 0, 0, 1],
+  );
+  t.match(printed, /\\u009b1A[^]*not a valid name for an annotation[^]*unknown key/);
+  t.notMatch(printed, /(?!\n)\p{Cc}/u);
+});

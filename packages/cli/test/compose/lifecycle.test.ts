@@ -1,0 +1,272 @@
+/** `flotilla compose up`, `stop`, `start`, `restart`, `down` and `volumes`. */
+import { failure, flotilla, output, rows, start } from '../support/flotilla.ts';
+import { copyFileSync } from 'node:fs';
+import t from 'tap';
+import { addMachine } from '../support/clusters.ts';
+import { serveProject } from '../support/compose.ts';
+import { emptyHome, write } from '../support/home.ts';
+
+t.afterEach(emptyHome);
+
+const shop = {
+  db: {},
+  web: { depends_on: { db: { condition: 'service_started', restart: true } } },
+  cron: { depends_on: ['db'] },
+};
+
+/** The lines of progress and the warnings of a command that must succeed, sorted. */
+async function reports(words: string): Promise<readonly string[]> {
+  const { code, stderr } = await flotilla(`compose ${words}`);
+  if (code !== 0) throw new Error(stderr);
+  return stderr.split('\n').filter(Boolean).sort();
+}
+
+void t.test(
+  'up starts the named services with their dependencies, and recreates only what the flags say',
+  async (t) => {
+    const { started, service, writeFile } = await serveProject(t, shop);
+    const startedBy = async (flags: string) => (await reports(`up ${flags}`)) && started.splice(0).sort().join(' ');
+    t.strictSame(await reports('up -d web --no-deps'), [' Service web  Started']);
+    started.length = 0;
+    t.equal(await startedBy('-d cron'), 'cron db');
+    await startedBy('-d');
+    t.equal(await startedBy('--wait'), '');
+    t.equal(await startedBy('-d cron --force-recreate'), 'cron');
+    t.equal(await startedBy('-d -V'), 'cron db web');
+    writeFile({ ...shop, cron: { image: 'cron:2' } });
+    await startedBy('-d --no-recreate');
+    t.equal((await service('cron')).spec.task.image, 'cron:1');
+    await startedBy('-d --scale cron=2 --scale web=10 --pull always');
+    t.hasStrict((await service('cron')).spec, { replicas: 2, task: { image: 'cron:2' } });
+    t.strictSame([(await service('web')).spec.replicas, (await service('db')).spec.replicas], [10, undefined]);
+    t.match(JSON.stringify((await service('db')).spec.task), /always/i);
+  },
+);
+
+void t.test('up refuses what it cannot do before it changes anything', async (t) => {
+  const { api, writeFile } = await serveProject(t, shop);
+  for (const flags of ['-d what', '-d --scale what=1', '--exit-code-from what'])
+    t.match(await failure(`compose up ${flags}`), /no such service.*what/, flags);
+  for (const value of ['web', 'web=1x'])
+    t.equal(await failure(`compose up --scale ${value}`), `--scale takes SERVICE=NUM, not ${value}`);
+  t.equal(await failure('compose up --watch'), 'nothing to watch: no selected service has develop.watch');
+  writeFile({ web: { ports: ['127.0.0.2:80:80'], build: 'https://example.com/a.git' } });
+  t.match(
+    await failure(`compose up --image-dir images`),
+    /^warning: .* 127\.0\.0\.2 is not served[^]*can't build from/,
+  );
+  writeFile({ debug: { profiles: ['debug'] } });
+  t.equal(await failure('compose up'), 'no service selected');
+  t.strictSame(await api.keys('StackService'), []);
+});
+
+void t.test('up reports ports, taken ports and orphans, and removes orphans only when told', async (t) => {
+  const { api, writeFile } = await serveProject(t, { old: {}, older: {}, debug: {} });
+  await reports('up -d');
+  const ports = [`${api.port}:80`, `127.0.0.1:${api.port}:53/udp`];
+  writeFile({ web: { ports }, debug: { profiles: ['debug'] } });
+  const lines = [` Service web  127.0.0.1:${api.port}->80/tcp, 127.0.0.1:${api.port}->53/udp`, ' Service web  Started'];
+  const taken = `warning: port ${api.port} of service web is in use on this machine: free it, or publish another one`;
+  t.strictSame(await reports('up -d'), [
+    ...lines,
+    'warning: found orphan services (old, older): --remove-orphans removes them',
+    taken,
+  ]);
+  t.strictSame(await reports('up -d --remove-orphans'), [' Service old  Removed', ' Service older  Removed', ...lines]);
+  t.strictSame(await api.keys('StackService'), ['shop/debug', 'shop/web']);
+  await reports('stop');
+  t.strictSame(await reports('start'), [...lines, taken]);
+
+  const server = addMachine('server');
+  copyFileSync(api.kubeconfig, server.kubeconfig);
+  await reports('stop');
+  t.strictSame(
+    await reports(`up -d --state-dir ${server.root}`),
+    [lines[0]?.replace('127.0.0.1', '*'), lines[1]],
+    "a machine's ports are not on loopback",
+  );
+});
+
+void t.test(
+  'a detached up fails with a service, and --wait waits for health until its timeout or Ctrl-C',
+  async (t) => {
+    const { statuses } = await serveProject(t, { bad: {}, slow: {} });
+    Object.assign(statuses, { bad: { phase: 'Failed', message: 'no\x07image' }, slow: { phase: 'Running' } });
+    t.equal(
+      await failure('compose up -d bad'),
+      ' Service bad  Failed: no image\nflotilla: service bad failed; `compose logs bad` shows its output',
+    );
+    t.strictSame(await reports('up -d slow'), [' Service slow  Started']);
+    const waiting = start('compose up --wait --wait-timeout 600 slow');
+    await waiting.printed(/slow {2}Started/);
+    t.strictSame(await waiting.pressCtrlC(), { code: 130, stdout: '', stderr: ' Service slow  Started\n' });
+    t.match(
+      await failure('compose up --wait --wait-timeout 1 slow'),
+      /flotilla: timed out waiting for slow$|^timed out waiting for slow$/,
+    );
+  },
+);
+
+void t.test('an attached up prints the logs, and Ctrl-C stops the services', async (t) => {
+  const { service } = await serveProject(t, {
+    db: { attach: false },
+    old: {},
+    web: { ports: ['127.0.0.1:20053:53/udp'] },
+  });
+  await reports('up -d old');
+  const up = start('compose up');
+  for (const line of [/web-1 .*\n/, /old-1 .*\n/, /web {2}127.0.0.1:20053/]) await up.printed(line);
+  const { code, stdout, stderr } = await up.pressCtrlC();
+  t.strictSame(
+    [code, rows(stdout).toSorted()],
+    [130, ['old-1  | log follow=true&tailLines=0', 'web-1  | log follow=true']],
+  );
+  t.match(stderr, /Stopping; press Ctrl-C again to leave at once\n[^]* Service db {2}Stopped/);
+  t.equal((await service('web')).spec.stopped, true);
+});
+
+void t.test('the exit code of an attached up follows its flags, as in Docker Compose', async (t) => {
+  const { exit, service } = await serveProject(t, { a: {}, b: {} });
+  /** The flags, the exit codes of a and then b, the exit code of `up`, and whether it has stopped b. */
+  const cases = [
+    ['', [3, 0], 0, false],
+    [' --abort-on-container-exit', [3], 3, true],
+    [' --abort-on-container-failure', [0, 4], 4, false],
+    [' --abort-on-container-failure', [5], 5, true],
+    [' --exit-code-from a', [6], 6, true],
+    [' --exit-code-from b', [0], 137, true],
+  ] as const;
+  for (const [flags, codes, expected, stopsOther] of cases) {
+    const up = start(`compose up${flags}`);
+    for (const name of ['a', 'b'])
+      for (const line of [`${name}-1 `, `${name}  Started`]) await up.printed(new RegExp(line));
+    for (const [index, code] of codes.entries()) {
+      await exit(index === 0 ? 'a' : 'b', code);
+      await up.printed(new RegExp(`Service ${index === 0 ? 'a' : 'b'}  exited with code ${code}\n`));
+    }
+    const { code, stderr } = await up.ended;
+    t.strictSame(
+      [code, stderr.match(/exited|Ctrl-C/g)?.length, (await service('b')).spec.stopped === true],
+      [expected, codes.length, stopsOther],
+      flags,
+    );
+    await reports('down');
+  }
+});
+
+void t.test('an attached up ends when another command stops its services, and fails if one never ran', async (t) => {
+  const { statuses, exit } = await serveProject(t, { a: {}, never: {} });
+  const up = start('compose up a');
+  await up.printed(/a {2}Started/);
+  await reports('stop');
+  t.equal((await up.ended).code, 0);
+  statuses['never'] = { phase: 'Failed' };
+  const both = start('compose up');
+  for (const line of [/never {2}Failed/, /a-1 /, /a {2}Started/]) await both.printed(line);
+  await exit('a', 0);
+  t.match(await both.ended, { code: 1, stderr: /^(?![^]*never {2}exited)(?![^]*flotilla:)/ });
+});
+
+void t.test('stop, start and restart act on the services that exist', async (t) => {
+  const { started, exit } = await serveProject(t, { ...shop, extra: {} });
+  t.strictSame(await reports('stop'), []);
+  t.equal(await failure('compose start'), 'there is no service to start: run `compose up`');
+  t.equal(await failure('compose restart'), 'nothing to restart: `compose up` starts the services');
+  await reports('up -d web cron');
+  t.equal(await failure('compose start web extra'), 'service extra has not been created: run `compose up`');
+  const startedBy = async (words: string) =>
+    started.splice(0) && (await reports(words)) && started.toSorted().join(' ');
+  t.strictSame(await reports('stop web'), [' Service web  Stopped', ' Service web  Stopping']);
+  await exit('cron', 0);
+  t.equal(await startedBy('start'), 'cron web');
+  await reports('stop');
+  t.equal(await startedBy('start web'), 'db web');
+  t.equal(await startedBy('restart db'), 'db web');
+  t.equal(await startedBy('restart db --no-deps'), 'db');
+  t.equal(await startedBy('restart cron'), 'cron');
+  t.equal(await startedBy('restart'), 'cron db web');
+});
+
+void t.test('down removes services and their files, and volumes only with --volumes', async (t) => {
+  write('key', 'secret');
+  const services = {
+    db: { volumes: ['data:/data'], secrets: ['key'] },
+    web: { volumes: ['cache:/cache'], depends_on: ['db'] },
+  };
+  const { api, writeFile } = await serveProject(
+    t,
+    { ...services, old: {} },
+    { volumes: { data: {}, cache: {}, spare: {} }, secrets: { key: { file: 'key' } } },
+  );
+  const left = async () => [
+    await api.keys('StackService'),
+    (await api.keys('PersistentVolumeClaim'))
+      .map((key) => /data|cache|spare/.exec(key)?.[0])
+      .filter((name) => name !== 'spare'),
+    (await api.keys('Secret')).length,
+  ];
+  await reports('up -d');
+  writeFile(services);
+  t.match(await reports('down web -v'), [' Service web  Removed', /^ Volume \S*cache {2}Removed$/]);
+  t.strictSame(await left(), [['shop/db', 'shop/old'], ['data'], 1]);
+  t.strictSame(await reports('down'), [' Service db  Removed']);
+  t.strictSame(await left(), [['shop/old'], ['data'], 0]);
+  await reports('down --remove-orphans');
+  await api.put({
+    kind: 'Secret',
+    metadata: { namespace: 'shop', name: 'stale', labels: { 'compose.flotilla.dev/project': 'shop' } },
+  });
+  await reports('down --volumes');
+  t.strictSame(await left(), [[], [], 0]);
+});
+
+void t.test('dangling volumes are pointed out and listed, and only --prune deletes them', async (t) => {
+  const { api, service } = await serveProject(
+    t,
+    { db: { volumes: ['data:/data', '/scratch'] } },
+    { volumes: { data: {} } },
+  );
+  const anonymous = (name: string) => ({
+    kind: 'PersistentVolumeClaim',
+    metadata: {
+      name,
+      namespace: 'shop',
+      labels: { 'compose.flotilla.dev/anonymous': '', 'compose.flotilla.dev/service': 'db' },
+      annotations: { 'compose.flotilla.dev/target': '/scratch' },
+    },
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+  });
+  const note = 'kept that no service will use again: see `compose volumes`, and its flag --prune';
+  await api.put(anonymous('a'));
+  t.strictSame(await reports('up -d'), [' Service db  Started', `1 anonymous volume is ${note}`]);
+  await api.put(anonymous('b'), anonymous('c'));
+  const { spec } = await service('db');
+  await api.setStatus(
+    'StackService',
+    { namespace: 'shop', name: 'db' },
+    {
+      currentSpec: spec,
+      anonymousVolumes: [{ claim: 'c', target: '/scratch', slot: '1', volumesId: spec.task.retention?.volumesId }],
+    },
+  );
+  const table = async () =>
+    rows((await output('compose volumes')).replaceAll(/20\d\d-\S+Z/g, 'TIME').replace(/\S*data/, 'data')).toSorted();
+  t.strictSame(await table(), [
+    'CLAIM | ANONYMOUS VOLUME OF | STATUS | CREATED',
+    'a | db:/scratch | dangling | TIME',
+    'b | db:/scratch | dangling | TIME',
+    'c | db:/scratch | in use | TIME',
+    'data | in use | TIME',
+  ]);
+  t.match(await reports('down -v'), [
+    ' Service db  Removed',
+    ' Volume c  Removed',
+    /data {2}Removed/,
+    `2 anonymous volumes are ${note}`,
+  ]);
+  await reports('up -d');
+  await reports('down');
+  t.strictSame(await reports('volumes --prune'), [' Volume a  Removed', ' Volume b  Removed']);
+  t.strictSame((await table()).slice(1), ['data | unused | TIME']);
+  t.match(await output('compose volumes -q'), /^\S*data\n$/);
+});

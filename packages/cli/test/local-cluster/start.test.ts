@@ -1,0 +1,355 @@
+/** What `flotilla up` does before a cluster runs: it settles the project, repeats the last start, and starts a background process or a service. */
+import { failure, output, rows } from '../support/flotilla.ts';
+import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { shippedConfig } from '@flotilla/cluster';
+import t from 'tap';
+import { formatFindings } from '../../dist/local-cluster/doctor.js';
+import { nextSteps } from '../../dist/local-cluster/foreground.js';
+import { startRequestOf } from '../../dist/local-cluster/request.js';
+import { serviceSpec, takeServiceFlags } from '../../dist/local-cluster/service.js';
+import { settledBase } from '../../dist/local-cluster/settle-project.js';
+import { addCluster, addMachine, markUp, recordProject, startProcess } from '../support/clusters.ts';
+import { emptyHome, home, project, write } from '../support/home.ts';
+
+/** Stands in for the background process of `--detach`. */
+function backgroundSends(...messages: readonly object[]): void {
+  const script = `console.log(process.env.FLOTILLA_DETACHED, ...process.argv.slice(2));
+    const messages = ${JSON.stringify(messages)};
+    for (const message of messages) process.send(message);
+    if (messages.length > 0) process.on('disconnect', process.exit);`;
+  write(process.argv[1] ?? '', script);
+}
+t.beforeEach(() => backgroundSends({ type: 'ready' }));
+t.afterEach(emptyHome);
+
+const [single, local] = [shippedConfig('single'), shippedConfig('local')];
+
+function request(flags: object = {}) {
+  const { state, config, start, resetsNodes } = startRequestOf({ stateDir: '.flotilla', ...flags }, '/base');
+  const { name, processes, kubelets, brain, manifests, images } = config;
+  return {
+    root: state.root,
+    start,
+    resetsNodes,
+    name,
+    processes,
+    nodes: kubelets.length,
+    members: brain.members.length,
+    manifests,
+    registries: images.registries,
+  };
+}
+
+void t.test('a first start is that of `single`, in the size that the flags give', async (t) => {
+  t.hasStrict(request(), {
+    root: '/base/single',
+    processes: 'one',
+    nodes: 1,
+    members: 1,
+    resetsNodes: false,
+    start: { sequence: 1, config: single },
+  });
+  t.hasStrict(request({ name: 'local', nodes: 2, members: 3 }), {
+    root: '/base/local',
+    processes: 'separate',
+    nodes: 2,
+    members: 3,
+    resetsNodes: true,
+    start: { config: single },
+  });
+  t.hasStrict(request({ config: local }), { name: 'local', nodes: 3 });
+  t.hasStrict(request({ config: write('own.yaml', readFileSync(single, 'utf8')), members: 3 }), { processes: 'one' });
+  t.throws(() => request({ name: 'Big' }), { code: 'INVALID_OPTIONS', message: /^--name takes .* not "Big"$/ });
+  addCluster('Big');
+  addCluster('local');
+  t.hasStrict(request({ name: 'Big' }), { start: { config: single } }, 'a cluster that exists keeps its name');
+  t.hasStrict(
+    request({ name: 'local' }),
+    { start: { config: local } },
+    'a cluster of an older version has the config of its name',
+  );
+});
+
+void t.test('a plain start repeats the last one, and each flag replaces its part', async (t) => {
+  const [registries, manifests] = [write('registries.yaml'), `${project}/manifests`];
+  const last = { sequence: 5, config: single, nodes: 2, members: 3, registries, manifests };
+  addCluster('a');
+  write(addCluster('b').lastStart, { sequence: 4, config: 'single' });
+  const { lastStart, root } = addCluster('c');
+  write(lastStart, last);
+  t.strictSame(request(), {
+    root,
+    start: last,
+    resetsNodes: false,
+    name: 'c',
+    processes: 'separate',
+    nodes: 2,
+    members: 3,
+    manifests,
+    registries,
+  });
+  t.hasStrict(request({ name: 'b' }), { nodes: 1, start: { sequence: 6 } });
+  t.strictSame(
+    [2, 4].map((nodes) => request({ nodes }).resetsNodes),
+    [false, true],
+  );
+  t.strictSame(request({ name: 'c', config: local, registries: false, manifests: 'other' }).start, {
+    sequence: 5,
+    config: local,
+    nodes: undefined,
+    members: undefined,
+    registries: undefined,
+    manifests: `${project}/other`,
+  });
+  rmSync(registries);
+  t.throws(() => request(), {
+    code: 'CONFIG_UNREADABLE',
+    message: `the cluster was last started with ${registries}, which is gone: give --registries FILE or --no-registries`,
+  });
+  t.equal(request({ registries: false, manifests: false }).start.manifests, undefined);
+});
+
+void t.test('a plain start prefers a cluster to its backup, and names a config that is gone', async (t) => {
+  const { lastStart, root } = addCluster('mine');
+  write(lastStart, { sequence: 1, config: '/gone.yaml' });
+  cpSync(root, `${root}/../backup`, { recursive: true });
+  write(`${root}/../backup/origin`, '1@elsewhere\n');
+  t.equal(
+    await failure('up'),
+    'the cluster was last started with /gone.yaml, which is gone: give --name mine with --config FILE or --config single',
+  );
+});
+
+void t.test('--detach passes on what the background process says, and how it has ended', async (t) => {
+  const line = 'up --detach --state-dir st --nodes 0 --members 1';
+  const log = `${project}/st/single/logs/up.log`;
+  backgroundSends({ type: 'output', text: 'hello\n' }, { type: 'ready' });
+  t.equal(await output(line), 'hello\n');
+  t.strictSame(
+    [readFileSync(log, 'utf8'), statSync(log).mode & 0o777],
+    ['1 up --state-dir st --nodes 0 --members 1\n', 0o600],
+  );
+  backgroundSends({ type: 'failed', message: 'a port is taken' });
+  t.equal(await failure(line), 'a port is taken');
+  backgroundSends();
+  t.equal(await failure(line), `the background process ended before the cluster was ready; see ${log}`);
+});
+
+const up = (name: string, flags = ''): string => `up --detach --state-dir ${home}/${name}/.flotilla${flags}`;
+const baseOfProject = (name: string): string => settledBase(`${home}/${name}/.flotilla`);
+const ways = (name: string, adoption?: string): string => {
+  const command = `\n    flotilla up --state-dir ${home}/${name}/.flotilla`;
+  return ` To go on:${adoption ? `${command} --adopt    # ${adoption}` : ''}${command} --new      # starts an empty cluster, and deletes nothing`;
+};
+async function startProject(name: string): Promise<string> {
+  mkdirSync(`${home}/${name}`, { recursive: true });
+  await output(up(name));
+  return baseOfProject(name);
+}
+
+void t.test('--adopt and --new are refused where there is no conflict', async (t) => {
+  t.equal(await failure(up('a')), `there is no project ${home}/a: create it first`);
+  await startProject('a');
+  for (const flag of [' --adopt', ' --new'])
+    for (const line of [up('a', flag), `up --detach --state-dir st${flag}`])
+      t.match(await failure(line), /and there is none: leave them out$/, line);
+  t.equal(settledBase('st'), 'st');
+  t.throws(() => baseOfProject('b'), { code: 'PROJECT_CONFLICT', message: /has changed during the start/ });
+});
+
+void t.test('a project that was moved, renamed or cloned again goes on with its clusters', async (t) => {
+  const base = await startProject('a');
+  t.equal(await output(up('a')), '');
+  mkdirSync(`${home}/moved`);
+  renameSync(`${home}/a`, `${home}/moved/a`);
+  t.equal(await output(up('moved/a')), `This project has adopted the clusters of its former path ${home}/a.\n`);
+  renameSync(`${home}/moved/a`, `${home}/b`);
+  t.match(await output(up('b')), /former path .*\nA Compose project is named after its directory/);
+  write(`${base}/project.json`, { path: `${home}/b`, fingerprint: 'earlier' });
+  t.match(await output(up('b')), /^This directory has replaced an earlier one at the same path/);
+  t.equal(baseOfProject('b'), base);
+});
+
+void t.test('a copy of a project gets the clusters of the original only by --adopt', async (t) => {
+  const base = await startProject('a');
+  for (const copy of ['b', 'c']) cpSync(`${home}/a`, `${home}/${copy}`, { recursive: true });
+  const message = `this project points to the clusters of ${home}/a, which still exists. It may be a copy of that project.${ways('b', `takes those clusters and their volumes away from ${home}/a`)}`;
+  for (const command of ['up --detach', 'status', 'status single', 'destroy -y'])
+    t.equal(await failure(`${command} --state-dir ${home}/b/.flotilla`), message, command);
+  await output(up('b', ' --new'));
+  await output(up('c', ' --adopt'));
+  t.strictSame([baseOfProject('b') === base, baseOfProject('c') === base], [false, true]);
+});
+
+void t.test(
+  'a pointer that is damaged can only be given up, and one that cannot be written is a warning',
+  async (t) => {
+    write(`${home}/a/.flotilla/project-id`, 'damaged');
+    const message = `${home}/a/.flotilla/project-id is damaged, or names clusters that are not in ${home}/state/flotilla/projects. They may belong to another user, machine or XDG_STATE_HOME, or have been destroyed.${ways('a')}`;
+    for (const flag of ['', ' --adopt']) t.equal(await failure(up('a', flag)), message);
+    t.equal(await output(up('a', ' --new')), '');
+    write(`${home}/b/.flotilla`);
+    t.match(
+      await output(up('b', ' --new')),
+      /^Warning: if you rename this project, it will not find its clusters by itself: .*not a directory/,
+    );
+  },
+);
+
+void t.test("an older version's cluster moves out of the project once it is stopped", async (t) => {
+  const old = markUp(addCluster('single', `${home}/a/.flotilla`));
+  mkdirSync(`${home}/state/flotilla/clusters`, { recursive: true });
+  symlinkSync(old.root, `${home}/state/flotilla/clusters/old`);
+  t.match(
+    await output(up('a')),
+    /^Warning: \S+single can't be moved out of the project: it is running .*\. Until then, the project has the cluster's keys\.\n$/,
+  );
+  rmSync(old.running);
+  t.strictSame(rows(await output(up('a'))), [
+    `Cluster single has moved out of the project, to ${baseOfProject('a')}/single.`,
+    `\`flotilla kubeconfig --path --state-dir ${home}/a/.flotilla --name single\` prints its kubeconfig's new path.`,
+  ]);
+  t.equal(existsSync(old.root), false);
+});
+
+void t.test('a cluster that somebody may have planted in the project is used only by --adopt', async (t) => {
+  const planted = markUp(addCluster('old', `${home}/a/.flotilla`));
+  const message = `${planted.root} looks like a cluster of an older Flotilla, but there is no record that you started it here. If a container or a cloned repository has put it there, its author knows its keys.${ways('a', 'trusts it, and moves it out of the project')}`;
+  t.equal(await failure(`status --state-dir ${home}/a/.flotilla`), message);
+  t.equal(await failure(up('a')), message);
+  const unused = `Warning: ${planted.root} is not used, because there is no record of it. If you do not need it, remove it.\n`;
+  t.strictSame([await output(up('a', ' --new')), await output(up('a'))], [unused, unused]);
+  t.match(await failure(`status --state-dir ${home}/a/.flotilla`), /^no cluster is up/);
+  t.match(await failure(up('a', ' --adopt')), /can't be moved out of the project: it is running/);
+  rmSync(planted.running);
+  t.match(await output(up('a', ' --adopt')), /^Cluster old has moved out of the project.*\n.*\n$/);
+  addCluster('old', `${home}/a/.flotilla`);
+  t.match(await failure(up('a', ' --adopt')), 'there is none', 'it never replaces a cluster of the project');
+});
+
+void t.test('the next steps work in another terminal', async (t) => {
+  const steps = (base: string, options: object) =>
+    nextSteps({ name: 'a', state: addCluster('a', base) }, { stateDir: base, env: {}, ...options });
+  t.strictSame(steps('st', {}), [
+    '    export KUBECONFIG=$PWD/st/a/kubeconfig',
+    '    kubectl get nodes    # or: flotilla get nodes --state-dir st',
+    '    flotilla example | flotilla apply -f - --state-dir st    # runs a web server',
+    '    . st/a/etcdctl.env && etcdctl endpoint status -w table',
+    '    flotilla down --state-dir st    # stops everything, as Ctrl-C here does',
+  ]);
+  t.match(steps('s:t', { apply: 'web.yaml', env: { FLOTILLA_DETACHED: '1' } }), [
+    `kubectl() { command kubectl --kubeconfig '${project}/s:t/a/kubeconfig' "$@"; }`,
+    'get pods',
+    'etcdctl',
+    /stops everything$/,
+  ]);
+});
+
+void t.test('a service runs a plain `up` in the project, with only the variables that affect a cluster', async (t) => {
+  const kept = {
+    PATH: '/bin',
+    http_proxy: 'a',
+    HTTPS_PROXY: 'b',
+    NO_PROXY: 'c',
+    NODE_EXTRA_CA_CERTS: 'd',
+    DOCKER_CONFIG: 'e',
+    XDG_STATE_HOME: 'f',
+  };
+  const state = addCluster('a', recordProject('/project'));
+  const { argv, directory, env } = serviceSpec(state, {
+    ...kept,
+    SECRET: 'x',
+    MANPATH: 'x',
+    PATHEXT: 'x',
+    XDG_DATA_HOME: '',
+  });
+  t.strictSame(
+    [argv.slice(2), directory, env],
+    [['up', '--name', 'a', '--state-dir', dirname(state.root)], '/project', { ...kept, FLOTILLA_DETACHED: 'service' }],
+  );
+  t.strictSame(
+    [`${home}/old/.flotilla`, `${home}/plain`].map((base) => serviceSpec(addCluster('a', base), {}).directory),
+    [`${home}/old`, project],
+  );
+});
+
+/** A user's systemd whose service prints this to its log, and then has this state. */
+function systemdRuns(log: string, state = 'running'): void {
+  write(`${home}/log`, log);
+  write(
+    `${home}/bin/systemctl`,
+    `#!/bin/sh\necho "$2" >>~/calls\ncase $2 in restart) cat ~/log >>~/shop/st/single/logs/up.log;; show) echo ${state};; esac`,
+  );
+}
+const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
+const hasService = async (): Promise<boolean> => / yes /.test(await output('list --state-dir st'));
+
+void t.test('--service hands its flags to the first run, and prints what that run has said', onLinux, async (t) => {
+  systemdRuns('Cluster single is up\n    for another directory\n    and more\nDashboard: link\nLogs: here\nlater\n');
+  const said = await output('up --service --state-dir st --nodes 2 --apply web.yaml --no-manifests');
+  t.match(
+    said,
+    /^Cluster single is up\n {4}export KUBECONFIG.*\n.*get pods.*\n.*\n.*stops everything\nDashboard: link\nService: \S+\.service\nIt (starts|runs) the cluster .*\. `flotilla down --state-dir st --name single --service` removes it\.\n$/,
+  );
+  const take = (FLOTILLA_DETACHED: string) =>
+    takeServiceFlags({ name: 'single', stateDir: 'st' }, { FLOTILLA_DETACHED });
+  t.strictSame(
+    [take('1'), take('service'), take('service')],
+    [{}, { nodes: 2, apply: `${project}/web.yaml`, manifests: false }, {}],
+  );
+
+  markUp(addCluster('single', 'st'), { pid: startProcess(t).pid });
+  t.equal(
+    await failure('up --service --state-dir st --nodes 3'),
+    'the cluster is up already: give only --service, or first run `flotilla down --state-dir st --name single`',
+  );
+  t.match(await output('up --service --detach --state-dir st'), /^Service: /);
+  t.equal(await hasService(), true);
+  t.equal(await output('down --service --state-dir st'), 'cluster single is down, and its service is removed\n');
+  t.match(await output('list --state-dir st'), /single +down +- +no/);
+});
+
+void t.test(
+  'a service that fails at its first start is taken back, unless only its manifest was rejected',
+  onLinux,
+  async (t) => {
+    const line = 'up --service --state-dir st';
+    write(`${home}/bin/systemctl`, '#!/bin/sh\nexit 1');
+    t.match(await failure(line), /^no systemd runs for this user/);
+    t.equal(existsSync('st/single'), false);
+    systemdRuns('starting\nflotilla: two\nlines\n', 'failed');
+    t.equal(await failure(line), 'two\nlines');
+    t.strictSame([await hasService(), existsSync('st/single/service-flags.json')], [false, false]);
+    t.match(readFileSync(`${home}/calls`, 'utf8'), '\nstop\n');
+    systemdRuns('not flotilla: this\nflotilla: applying failed\nLogs: here\n');
+    t.equal(await failure(line), 'applying failed');
+    systemdRuns('', 'failed');
+    t.equal(
+      await failure(line),
+      `the service ended before the cluster was ready; see ${project}/st/single/logs/up.log`,
+    );
+    t.equal(await hasService(), true, 'a service that was installed before stays');
+  },
+);
+
+void t.test('the commands for local clusters refuse a machine', async (t) => {
+  const { root } = addMachine('server');
+  for (const command of ['node add', 'node stop a', 'node start a', 'chaos'])
+    t.match(
+      await failure(`${command} --state-dir ${root}`),
+      /^this command is for local clusters\. `flotilla (join|up)/,
+      command,
+    );
+});
+
+void t.test('doctor has a line for each finding, and for a lack also its cost and its remedy', async (t) => {
+  const findings = {
+    nft: { found: 'it works' },
+    ports: { found: 'two \n  lines', lack: { cost: 'Nothing starts.', remedy: ['one', 'two'] } },
+  };
+  t.equal(
+    formatFindings(findings),
+    'ok  nft: it works\n!   ports: two; lines\n    Nothing starts.\n        one\n        two',
+  );
+});

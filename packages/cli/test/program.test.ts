@@ -1,0 +1,267 @@
+/** The command line as a whole: its help, its completion, and its answers to commands that it does not have. */
+import { failure, flotilla, output } from './support/flotilla.ts';
+import { readFileSync } from 'node:fs';
+import { daemons } from '@flotilla/cluster/daemon';
+import type { Command } from 'commander';
+import t from 'tap';
+import { createProgram } from '../dist/program.js';
+import { addCluster, addMachine } from './support/clusters.ts';
+import { emptyHome, write } from './support/home.ts';
+
+t.afterEach(emptyHome);
+
+function commandsBelow(parent: Command, path = ''): readonly (readonly [string, Command])[] {
+  return parent.commands.flatMap((command) => [
+    [path + command.name(), command] as const,
+    ...commandsBelow(command, `${path}${command.name()} `),
+  ]);
+}
+const program = createProgram({ screen: {}, env: {} } as never);
+const commands = new Map(commandsBelow(program));
+const hidden = ['compose run', 'compose pull', 'compose push', '__complete'];
+
+/** The commands under each heading of a help text. */
+function sectionsIn(help: string): Record<string, string> {
+  const sections = help.split('\n\n').filter((section) => /^\S.*:\n {2}[a-z]/.test(section));
+  return Object.fromEntries(
+    sections.map((section) => [section.split('\n')[0] ?? '', section.match(/(?<=^ {2})[a-z-]+/gm)?.join(' ') ?? '']),
+  );
+}
+
+void t.test('the help lists the commands by what they are for', async (t) => {
+  const help = await output('--help');
+  t.match(help, /^Usage: flotilla \[options\] \[command\]\n\nA Kubernetes cluster/);
+  t.match(help, /--version +print the version[^]*help \[command\] +display help/);
+  t.strictSame(sectionsIn(help), {
+    'A local cluster:': 'up down list kubeconfig destroy doctor chaos volume',
+    'A cluster of several machines (as root):':
+      'init join resume stop-pods leave token backup restore recover snapshot',
+    'Any cluster:':
+      'status endpoints node addons get top apply delete url logs dashboard why simulate image docker-env compose clusters',
+    'Single components:': daemons.map(({ kind }) => kind).join(' '),
+    'Other commands:': 'certs completion envtest example version help',
+  });
+  t.hasStrict(sectionsIn(await output('clusters --help')), {
+    'In the parent:': 'invite list kubeconfig apply delete remove',
+    'In a child:': 'join agent leave',
+  });
+});
+
+void t.test('each family has its documented commands, with their arguments and aliases', async (t) => {
+  const families = {
+    addons: 'list, enable <addons...>, disable <addons...>',
+    backup: 'schedule, now, list, file [file]',
+    compose:
+      'up [services...], down [services...], stop [services...], start [services...], restart [services...], watch [services...], ps [services...], volumes, logs [services...], exec <service> <command...>, build [services...], config [services...], convert [services...]',
+    image:
+      'build <directory>, load <file>, save <images...>, pull <image>, push <image>, tag <image> <name>, ls, rm <images...>, prune',
+    node: 'add [name], stop <name>, start <name>, remove|delete <name>',
+    snapshot: 'list, save, schedule',
+    token: 'create, list, revoke|delete <token>',
+    volume: 'list|ls, export <claim>, import <claim> <file>, move <claim>, restore <claim>, reset <claim>',
+  };
+  for (const [name, expected] of Object.entries(families)) {
+    const family = commands.get(name) as Command;
+    const help = family.createHelp();
+    const terms = help.visibleCommands(family).map((one) => help.subcommandTerm(one).replace(' [options]', ''));
+    t.equal(terms.join(', '), `${expected}, help [command]`);
+  }
+});
+
+void t.test('every command, argument and flag that the help shows is explained', async (t) => {
+  const unexplained = [...commands]
+    .filter(([name]) => !hidden.includes(name))
+    .flatMap(([name, command]) => [
+      ...(command.description() === '' ? [name] : []),
+      ...command.options
+        .filter((one) => (!one.hidden && one.description === '') || !one.long)
+        .map(({ flags }) => `${name} ${flags}`),
+    ]);
+  t.strictSame(unexplained, []);
+  const parts = {
+    up: /default: the nearest\s+project's[^]*A cluster remembers --nodes/,
+    down: /\[name\][^]*name +the same as --cluster/,
+    get: /default: that of the kubeconfig's\s+context/,
+    chaos: /components +whose leader[^]*Examples:\n {2}flotilla chaos/,
+    certs: /A member is NAME/,
+    endpoints: /FLOTILLA_PROTO_DIR/,
+    clusters: /parent\$ flotilla clusters invite/,
+    completion: /shell +the shell[^]*~\/\.bashrc/,
+    'addons enable': /addons +names of add-ons/,
+    'compose exec': /^(?![^]*--interactive)/,
+  };
+  for (const [name, part] of Object.entries(parts)) t.match(await output(`${name} --help`), part, name);
+});
+
+void t.test('flags have their documented choices and defaults', async (t) => {
+  const expected = {
+    'backup list --output': 'json',
+    'certs --days': '=365',
+    'certs --dir': '=certs',
+    'chaos --output': 'json',
+    'chaos --rounds': '=1',
+    'clusters apply --namespace': '=default',
+    'clusters invite --ttl': '=1h',
+    'clusters join --admin-role': '=cluster-admin',
+    'compose config --format': 'yaml json =yaml',
+    'compose logs --tail': '=all',
+    'compose ps --format': 'table json =table',
+    'compose up --pull': 'always missing never',
+    'dashboard --port': '=0',
+    'endpoints --output': 'env json =env',
+    'get --namespace': '=default',
+    'get --output': 'wide yaml json name',
+    'image build --network': 'default none',
+    'init --container-runtime-endpoint': '=unix:///run/containerd/containerd.sock',
+    'init --runtime': 'sandbox containerd',
+    'init --state-dir': '=/var/lib/flotilla',
+    'list --output': 'json',
+    'simulate --output': 'table picture json =table',
+    'token create --role': 'worker server =worker',
+    'volume list --output': 'json',
+    'volume restore --namespace': '=default',
+  };
+  for (const [usage, values] of Object.entries(expected)) {
+    const [name = '', flag] = usage.split(/ (?=--)/);
+    const { argChoices = [], defaultValue } = (commands.get(name) as Command).options.find(
+      ({ long }) => long === flag,
+    ) as {
+      argChoices?: string[];
+      defaultValue?: string;
+    };
+    t.equal([...argChoices, ...(defaultValue === undefined ? [] : [`=${defaultValue}`])].join(' '), values, usage);
+  }
+});
+
+void t.test('flags that contradict each other are refused together', async (t) => {
+  const lines = [
+    'up --new --adopt',
+    'kubeconfig --path --merge',
+    'compose volumes --prune --quiet',
+    'restore --passphrase-file=a --repository=b',
+    ...['-d -w', '--wait --abort-on-container-exit', '--no-recreate --force-recreate', '--no-recreate -V'].map(
+      (flags) => `compose up ${flags}`,
+    ),
+    ...['repository', 'password-file', 'env-file', 'ssh-key', 'ssh-known-hosts', 'interval', 'keep'].map(
+      (flag) => `backup schedule --off --${flag}=1`,
+    ),
+  ];
+  for (const line of lines) t.match(await failure(line), /cannot be used with[^]*\(use --help for usage\)/, line);
+});
+
+void t.test('a number or a duration that is out of range is refused with the range', async (t) => {
+  const cases = [
+    ['up --nodes', ['x1', '1x', '99999'], /Give a number from 0 to \d+\./],
+    ['up --members', ['2', '13', '31'], /Give 1, 3, 5 or 7/],
+    ['chaos --rounds', ['0', '101', '+1', '1.5'], /Give a number from 1 to 100\./],
+    ['compose logs --index', ['0', 'x1', '1x'], /positive integer/],
+    ['down --timeout', ['soon'], /Give a duration such as 10s/],
+    ['apply -f', ['http://a/b', 'https://a/b'], /URLs are not supported/],
+  ] as const;
+  for (const [flag, values, message] of cases)
+    for (const value of values) t.match(await failure(`${flag} ${value}`), message, `${flag} ${value}`);
+  t.match(await failure('chaos store scheduler controllers --rounds 100'), /^no cluster is up/);
+});
+
+void t.test('the version, the example and the directory for envtest are printed', async (t) => {
+  t.match(await output('version'), new RegExp(`^flotilla \\d+\\.\\d+\\.\\d+ \\(Node ${process.version}\\)\n$`));
+  t.equal(await output('--version'), await output('version'));
+  t.equal(await output('example'), readFileSync(new URL('../../../examples/web.yaml', import.meta.url), 'utf8'));
+  t.match(await output('envtest'), /^\/.*envtest\/?\n$/);
+});
+
+void t.test('the commands of minikube and of Docker Compose that are missing lead to ours', async (t) => {
+  const advice = {
+    start: 'start; use `flotilla up --detach`',
+    stop: 'stop; use `flotilla down`',
+    service: 'service; use `flotilla url NAME`',
+    tunnel: 'tunnel; use `flotilla url NAME`',
+    profile: 'profile; use `flotilla list`',
+    load: 'load; use `flotilla image load`',
+    'compose run --rm web': 'no compose run: use `exec`',
+    'compose pull': '`up --pull always`',
+    'compose push': '`flotilla image push`',
+  };
+  for (const [line, expected] of Object.entries(advice)) t.match(await failure(line), expected);
+});
+
+void t.test("what only kubectl can do is answered with kubectl's command for the same cluster", async (t) => {
+  const hint = 'use kubectl for that: kubectl';
+  t.equal(
+    await failure([...'exec web --kubeconfig /k -it -- sh -c'.split(' '), 'a b', '--config', 'x']),
+    `${hint} --kubeconfig /k exec web -it -- sh -c 'a b' --config x`,
+  );
+  t.equal(await failure('wait x', { env: { KUBECONFIG: '/k' } }), `${hint} wait x`);
+  t.match(await failure('annotate x'), `${hint} --kubeconfig FILE annotate x\nno cluster is up`);
+  for (const line of [
+    'get po -w',
+    'get po -o jsonpath',
+    'top pods',
+    'apply',
+    'delete --now',
+    'logs a b',
+    '-n shop get po',
+    '-n shop describe po',
+  ])
+    t.match(
+      await failure(`${line} --kubeconfig=/k`),
+      new RegExp(`^error: [^]*\nflotilla: ${hint} --kubeconfig /k ${line}$`),
+      line,
+    );
+  for (const line of ['get', 'up --what get', '--what', 'what']) t.notMatch(await failure(line), 'kubectl', line);
+  t.match(
+    await failure(`scale --state-dir ${addMachine('worker').root}`),
+    "FILE scale\na worker has no administrator's kubeconfig",
+  );
+});
+
+void t.test('a bug is one sentence, and its trace is in a file', async (t) => {
+  const { code, stderr } = await flotilla(['certs', '--dir', 'a\0b']);
+  const [, file = ''] =
+    /^flotilla: .*null bytes.*\. This is a bug in Flotilla; the details for a report are in (\S+error\.txt)\n$/.exec(
+      stderr,
+    ) ?? [];
+  t.equal(code, 1);
+  t.match(readFileSync(file, 'utf8'), /\n {4}at /);
+  t.match(await failure(`certs --dir ${write('file')}/below`), /ENOTDIR|EEXIST/, 'an error of the system is no bug');
+});
+
+void t.test('commands, flags, their choices and the names of clusters are completed', async (t) => {
+  addCluster('mine');
+  const cases = {
+    'image bu': 'build',
+    'help im': 'image',
+    'volume ls --all': '--all-namespaces',
+    'get -o ': 'wide yaml json name',
+    'get --output = y': 'yaml',
+    'get --output=j': '--output=json',
+    'get --selector=': '',
+    'get --what=': '',
+    'get -A -o n': 'name',
+    'compose -f up p': 'ps',
+    'compose what ': '',
+    'completion ': 'bash zsh fish',
+    'completion bash ': '',
+    'addons enable --cluster list ingress reg': 'registry',
+    'apply -f ': '',
+    __: '',
+    'down ': 'mine',
+    'down --cl': '--cluster',
+    'down mine ': '',
+    'down --timeout ': '',
+    'down --name m': 'mine',
+    'get --cluster m': 'mine',
+    'get m': '',
+    'kubeconfig ': '',
+    'image load --name m': '',
+  };
+  for (const [line, expected] of Object.entries(cases))
+    t.equal(
+      (await output(`__complete -- ${line}`)).replaceAll(/\t.*/g, '').trim().replaceAll('\n', ' '),
+      expected,
+      line,
+    );
+  t.equal(await output('__complete -- versi'), 'version\tprint the version\n');
+  t.match(await output('__complete'), /^up\t/);
+  for (const shell of ['bash', 'zsh', 'fish']) t.match(await output(`completion ${shell}`), ' __complete -- ');
+});

@@ -1,0 +1,63 @@
+/** The files that `up` and `init` leave, by which the other commands find a cluster. */
+import { home, project, write } from './home.ts';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { type StateDirectory, prepareStateDirectory, processIdentity, stateDirectory } from '@flotilla/cluster';
+import type { Test } from 'tap';
+
+/** Records a project in the user's state directory. @returns the parent of its clusters' state directories */
+export function recordProject(path = project): string {
+  const base = join(home, 'state/flotilla/projects', createHash('sha256').update(path).digest('hex').slice(0, 16));
+  write(join(base, 'project.json'), { path });
+  return base;
+}
+
+/** A local cluster that is down. @param base default: that of the project `shop` */
+export function addCluster(name: string, base = recordProject()): StateDirectory {
+  const state = stateDirectory(name, base);
+  prepareStateDirectory(state);
+  const [context, cluster] = [{ cluster: name, user: name }, { server: 'http://127.0.0.1:1' }];
+  write(state.kubeconfig, {
+    'current-context': name,
+    contexts: [{ name, context }],
+    clusters: [{ name, cluster }],
+    users: [{ name, user: {} }],
+  });
+  return state;
+}
+
+/** Makes the cluster count as up, by default with the test's process as its supervisor. */
+export function markUp(
+  state: StateDirectory,
+  { pid = process.pid, ...more }: Record<string, unknown> = {},
+): StateDirectory {
+  const cluster = state.root.split('/').at(-1);
+  const identity = processIdentity(pid as number);
+  write(state.running, {
+    cluster,
+    pid,
+    identity,
+    kubeconfig: state.kubeconfig,
+    ready: true,
+    pods: '',
+    processes: [],
+    ...more,
+  });
+  return state;
+}
+
+/** The state of a machine named `own`, in `~/ROLE`. Only a server has a kubeconfig. */
+export function addMachine(role: 'server' | 'worker'): StateDirectory {
+  const state = role === 'server' ? addCluster(role, home) : stateDirectory(role, home);
+  const record = { role, origin: 'init', isComplete: true, nodeName: 'own', address: '127.0.0.1', tlsSans: [] };
+  write(state.machine, { format: 1, ...record, runtime: { type: 'sandbox' }, settings: {} });
+  return state;
+}
+
+/** A process that stands in for a supervisor or a component, and ends with the test. */
+export function startProcess(t: Test, script = 'exec sleep 600'): ChildProcess {
+  const child = spawn('sh', ['-c', script], { stdio: ['ignore', 'pipe', 'ignore'] });
+  t.teardown(() => void child.kill('SIGKILL'));
+  return child;
+}

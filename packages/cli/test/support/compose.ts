@@ -1,0 +1,140 @@
+/** A Compose project in the working directory, and a cluster in which the test plays the controller and the kubelets. */
+import { write } from './home.ts';
+import { once } from 'node:events';
+import {
+  type CustomResourceDefinition,
+  customKinds,
+  customResourceDefinitions,
+  definitionSource,
+  pods,
+} from '@flotilla/api';
+import { createMemoryServer } from '@flotilla/api-client';
+import { type StackService, serviceLabel, stackServices } from '@flotilla/compose';
+import { stackServiceDefinition } from '@flotilla/compose/controller';
+import type { Test } from 'tap';
+import { WebSocketServer } from 'ws';
+import { type Sent, pod, serveApi } from './api.ts';
+
+const created = await createMemoryServer()
+  .client()
+  .resource(customResourceDefinitions)
+  .create(stackServiceDefinition as CustomResourceDefinition);
+const definition = { ...created, status: { conditions: [], storedVersions: [], acceptedNames: created.spec.names } };
+const kinds = customKinds(definitionSource(definition, () => definition));
+
+export interface Execution {
+  readonly pod: string;
+  readonly command: readonly string[];
+  readonly input: Buffer;
+}
+
+export const container = (state: object, more: object = {}) => ({
+  containerStatuses: [{ name: 'app', state, ready: true, restartCount: 0, ...more }],
+});
+
+/** @param services those of the compose file. Each gets an image, unless it has a build. */
+export async function serveProject(t: Test, services: Record<string, object>, more: object = {}) {
+  const api = await serveApi(t, { customKinds: kinds });
+  const namespace = 'shop';
+  const writeFile = (all: Record<string, object>): void =>
+    void write('compose.yaml', {
+      services: Object.fromEntries(
+        Object.entries(all).map(([name, one]) => [name, 'build' in one ? one : { image: `${name}:1`, ...one }]),
+      ),
+      ...more,
+    });
+  writeFile(services);
+  const cluster = {
+    /** The status that a service gets in place of becoming ready with its pods. */
+    statuses: {} as Record<string, object>,
+    runtime: 'sandbox',
+    /** The services that were started, in that order. */
+    started: [] as string[],
+    executions: [] as Execution[],
+    /** The exit code of the commands that are run in pods. Undefined: they never end. */
+    exitCode: 0 as number | undefined,
+  };
+
+  async function reconcile(
+    { metadata: { name, generation }, spec, status }: StackService,
+    isGone: boolean,
+  ): Promise<void> {
+    if (!isGone && status?.observedGeneration === generation) return;
+    for (const { metadata } of (await api.client.resource(pods).list({ labelSelector: `${serviceLabel}=${name}` }))
+      .items)
+      await api.client.resource(pods).delete(metadata, { gracePeriodSeconds: 0 });
+    if (isGone) return;
+    const given = spec.stopped ? { phase: 'Stopped' } : cluster.statuses[name];
+    if (!spec.stopped) cluster.started.push(name);
+    for (let slot = 1; !given && slot <= (spec.replicas ?? 1); slot++) {
+      const running = { phase: 'Running', ...container({ running: {} }, { containerID: `${cluster.runtime}://1` }) };
+      api.routes.set(
+        `/api/v1/namespaces/shop/pods/${name}-p${slot}/log`,
+        ({ query }: Sent) => `${['log', new URLSearchParams(query).toString()].join(' ').trim()}\n`,
+      );
+      await api.put(
+        pod(`${name}-p${slot}`, {
+          metadata: { namespace, labels: { [serviceLabel]: name } },
+          spec: { nodeName: 'n' },
+          status: running,
+        }),
+      );
+    }
+    await api.setStatus(
+      'StackService',
+      { namespace, name },
+      { observedGeneration: generation, phase: 'Ready', message: null, ports: spec.ports, ...given },
+    );
+  }
+  const stop = new AbortController();
+  const controller = (async () => {
+    for await (const { type, object } of api.client.resource(stackServices).watch({ signal: stop.signal }))
+      await reconcile(object, type === 'DELETED');
+  })().catch((error: unknown) => void (stop.signal.aborted || t.error(error)));
+
+  const sockets = new WebSocketServer({ server: api.server }).on('connection', (socket, { url = '' }) => {
+    const { pathname, searchParams } = new URL(url, api.url);
+    const chunks: Buffer[] = [];
+    const end = (): void => {
+      const { exitCode } = cluster;
+      cluster.executions.push({
+        pod: pathname.split('/').at(-2) ?? '',
+        command: searchParams.getAll('command'),
+        input: Buffer.concat(chunks),
+      });
+      if (exitCode === undefined) return;
+      if (exitCode !== 0) socket.send(Buffer.from('\x02it failed\n'));
+      socket.send(
+        Buffer.from(
+          `\x03${JSON.stringify({ details: { causes: [{ reason: 'ExitCode', message: String(exitCode) }] } })}`,
+        ),
+      );
+      socket.close();
+    };
+    if (searchParams.get('stdin') !== 'true') end();
+    socket.on('message', (message: Buffer) => (message[0] === 255 ? end() : chunks.push(message.subarray(1))));
+  });
+  t.teardown(async () => {
+    stop.abort();
+    await controller;
+    for (const socket of sockets.clients) socket.terminate();
+    sockets.close();
+    await once(sockets, 'close');
+  });
+
+  return Object.assign(cluster, {
+    api,
+    writeFile,
+    service: (name: string) => api.client.resource(stackServices).get({ namespace, name }),
+    /** The container of the service exits. */
+    async exit(name: string, exitCode: number): Promise<void> {
+      const ended = container({ terminated: { exitCode } }, { ready: false });
+      await api.setStatus(
+        'Pod',
+        { namespace, name: `${name}-p1` },
+        { phase: exitCode === 0 ? 'Succeeded' : 'Failed', ...ended },
+      );
+      await api.setStatus('StackService', { namespace, name }, { phase: exitCode === 0 ? 'Completed' : 'Failed' });
+    },
+  });
+}

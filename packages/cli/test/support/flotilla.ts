@@ -1,0 +1,110 @@
+/** Runs `flotilla` commands in the test's own process: arguments and input go in, output and the exit code come out. */
+import './home.ts';
+import { PassThrough } from 'node:stream';
+import { setTimeout as delay } from 'node:timers/promises';
+import { runCommand } from '../../dist/run-program.js';
+
+export interface Options {
+  /** In addition to the test's own variables. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** The contents of a pipe to standard input. */
+  readonly piped?: string | Buffer;
+  /** Keys that the user types at a terminal. */
+  readonly typed?: string;
+}
+
+export interface Result {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+/** The commands that run, oldest first. The newest one gets what is written to standard error. */
+const running: { stderr: string }[] = [];
+const writeError = process.stderr.write.bind(process.stderr);
+process.stderr.write = (text: string | Uint8Array): boolean => {
+  const newest = running.at(-1);
+  if (!newest) return writeError(text);
+  newest.stderr += Buffer.from(text).toString();
+  return true;
+};
+
+/** Runs `use` with this standard input, and collects standard error in `output`. */
+export async function withStreams<T>(
+  output: { stderr: string },
+  { piped, typed }: Options,
+  use: () => Promise<T>,
+): Promise<T> {
+  const stdin = Object.assign(new PassThrough().end(typed ?? piped), { isTTY: typed !== undefined });
+  Object.defineProperty(process, 'stdin', { value: stdin, configurable: true });
+  running.push(output);
+  return use().finally(() => running.splice(running.indexOf(output), 1));
+}
+
+/** Polls until `find` returns something truthy. The time limit is that of the test. */
+export async function eventually<T>(find: () => T | Promise<T>): Promise<NonNullable<T>> {
+  for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, 100)) {
+    const found = await find();
+    if (found) return found;
+    await delay(pauseMs);
+  }
+}
+
+/** @param line the arguments. A string is split at its spaces. */
+export function start(line: string | readonly string[], options: Options = {}) {
+  const args = typeof line === 'string' ? line.split(' ') : line;
+  const interrupt = new AbortController();
+  const output = { stdout: '', stderr: '' };
+  const write = (text: string): void => void (output.stdout += text);
+  const context = {
+    screen: { isTerminal: false, rows: 24, columns: 80, write, writeRaw: write },
+    env: { ...process.env, ...options.env },
+    signal: interrupt.signal,
+    claimSecondInterrupt: () => new AbortController().signal,
+  };
+  process.argv.splice(2, Infinity, ...args);
+  let result: Result | undefined;
+  const ended = withStreams(output, options, () => runCommand(args, context)).then(
+    (code) => (result = { code, ...output }),
+  );
+  return {
+    output,
+    ended,
+    /** Waits until the command has printed this, on either stream. @throws if it ends first */
+    printed: (pattern: RegExp): Promise<RegExpExecArray> =>
+      eventually(() => {
+        const found = pattern.exec(output.stdout) ?? pattern.exec(output.stderr);
+        if (!found && result) throw new Error(`${args.join(' ')} ended without ${pattern}: ${JSON.stringify(result)}`);
+        return found;
+      }),
+    pressCtrlC(): Promise<Result> {
+      interrupt.abort();
+      return ended;
+    },
+  };
+}
+
+export const flotilla = (line: string | readonly string[], options?: Options): Promise<Result> =>
+  start(line, options).ended;
+
+/** The standard output of a command that must succeed. */
+export async function output(line: string | readonly string[], options?: Options): Promise<string> {
+  const { code, stdout, stderr } = await flotilla(line, options);
+  if (code !== 0) throw new Error(`${String(line)} exited with ${code}: ${stderr}`);
+  return stdout;
+}
+
+/** The message of a command that must fail with exit code 1. */
+export async function failure(line: string | readonly string[], options?: Options): Promise<string> {
+  const { code, stdout, stderr } = await flotilla(line, options);
+  if (code !== 1 || stderr.includes('This is a bug'))
+    throw new Error(`${String(line)} exited with ${code}: ${stdout}${stderr}`);
+  return stderr.replace(/^flotilla: /, '').trimEnd();
+}
+
+/** The lines of a text, with ` | ` between the columns of its tables. */
+export const rows = (text: string): readonly string[] =>
+  text
+    .replace(/\n$/, '')
+    .replaceAll(/(?<=\S) {3,}/g, ' | ')
+    .split('\n');

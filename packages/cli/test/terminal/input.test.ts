@@ -1,0 +1,164 @@
+/** How the command deals with its user: questions, passphrases, Ctrl-C, the wait for pods, and the printing of values. */
+import { type Options, withStreams } from '../support/flotilla.ts';
+import { EventEmitter, once } from 'node:events';
+import { OperatingError, createManualClock } from '@flotilla/base';
+import { Command } from 'commander';
+import t from 'tap';
+import { askYesOrNo } from '../../dist/terminal/ask.js';
+import { failureText } from '../../dist/terminal/failure-text.js';
+import { createInterrupts } from '../../dist/terminal/interrupts.js';
+import { readPassphrase } from '../../dist/terminal/passphrase.js';
+import { createPodWait, withPodTimeout } from '../../dist/terminal/pod-wait.js';
+import { createStreamScreen } from '../../dist/terminal/screen.js';
+import { sizeText, timeText } from '../../dist/terminal/units.js';
+import { home, write } from '../support/home.ts';
+
+async function ask<T>(options: Options, use: () => Promise<T>): Promise<readonly [T, string]> {
+  const output = { stderr: '' };
+  return [await withStreams(output, options, use), output.stderr];
+}
+
+void t.test('only a clear yes confirms', async (t) => {
+  const answers = { 'y\n': true, ' YES \n': true, '\n': false, 'no way\n': false, 'yesterday\n': false, '': false };
+  for (const [typed, isYes] of Object.entries(answers))
+    t.strictSame(await ask({ typed }, () => askYesOrNo('Sure?')), [isYes, 'Sure?\n[y/N] '], typed);
+});
+
+void t.test(
+  'a passphrase is the first line of a file or a pipe, and a new one is typed twice without echo',
+  async (t) => {
+    const read = (options: Options, isNew = true, file?: string) => ask(options, () => readPassphrase({ file, isNew }));
+    t.strictSame(await read({}, true, write('phrase', 'a b\r\nmore')), ['a b', '']);
+    t.strictSame(await read({}, true, write('phrase', 'a b\nmore')), ['a b', '']);
+    t.strictSame(await read({ piped: 'one\ntwo\n' }), ['one', '']);
+    t.strictSame(await read({ typed: 'one\n' }, false), ['one', 'Passphrase: \n']);
+    t.strictSame(await read({ typed: 'one\none\n' }), ['one', 'Passphrase: \nPassphrase again: \n']);
+    await t.rejects(read({ typed: 'one\ntwo\n' }), { code: 'NO_PASSPHRASE', message: /two passphrases differ/ });
+    for (const options of [{ typed: '\nlater\n' }, { piped: '' }])
+      await t.rejects(read(options), { code: 'NO_PASSPHRASE', message: /is needed/ });
+    await t.rejects(read({}, true, 'absent'), {
+      code: 'NO_PASSPHRASE',
+      message: /can't be read: ENOENT/,
+      cause: { code: 'ENOENT' },
+    });
+  },
+);
+
+void t.test(
+  'a second Ctrl-C ends the process, unless it is an echo of the first or the command has claimed it',
+  async (t) => {
+    /** Each step is a signal after a pause. The result is what has happened by then. */
+    const cases = [
+      [false, ['0 SIGTERM', '500 SIGINT', '1 SIGTERM'], ['asked', 'asked', 'exited']],
+      [
+        true,
+        ['0 SIGINT', '501 SIGTERM', '0 SIGHUP', '0 SIGINT', '500 SIGINT', '1 SIGINT'],
+        ['asked', 'asked', 'asked', 'killed', 'killed', 'exited'],
+      ],
+      [true, ['0 SIGTERM'], ['asked']],
+    ] as const;
+    for (const [isClaimed, steps, expected] of cases) {
+      const clock = createManualClock();
+      let hasExited = false;
+      const interrupts = createInterrupts({ clock, exit: () => (hasExited = true) });
+      const second = isClaimed ? interrupts.claimSecondInterrupt() : undefined;
+      t.equal(interrupts.isStoppingPods(), false);
+      const seen = [];
+      for (const [pauseMs, name] of steps.map((step) => step.split(' '))) {
+        await Promise.resolve(clock.advance(Number(pauseMs)));
+        interrupts.onSignal(name as NodeJS.Signals);
+        seen.push(hasExited ? 'exited' : second?.aborted ? 'killed' : interrupts.signal.aborted && 'asked');
+      }
+      t.strictSame([seen, interrupts.isStoppingPods()], [expected, isClaimed]);
+    }
+  },
+);
+
+void t.test('--timeout takes a duration, or seconds as `docker stop` does', async (t) => {
+  const parse = (text: string) => withPodTimeout(new Command()).parse(['--timeout', text], { from: 'user' }).opts();
+  t.strictSame(
+    ['0', '15', '2m', '1m30s'].map(parse),
+    [0, 15_000, 120_000, 90_000].map((timeout) => ({ timeout })),
+  );
+});
+
+void t.test('pods are killed by a second Ctrl-C or by --timeout, and never by the first Ctrl-C', async (t) => {
+  const [first, second] = [new AbortController(), new AbortController()];
+  const said: string[] = [];
+  const wait = (timeout: number | undefined, isTerminal = false) =>
+    createPodWait(
+      { timeout },
+      {
+        screen: { isTerminal, write: (text: string) => said.push(text) } as never,
+        signal: first.signal,
+        claimSecondInterrupt: () => second.signal,
+      },
+    );
+  const patient = wait(undefined, true);
+  first.abort();
+  t.strictSame(
+    [patient.kill.aborted, patient.killHint, said],
+    [false, 'press Ctrl-C twice to kill them now', ['still stopping; press Ctrl-C again to kill the pods\n']],
+  );
+  const limited = wait(1);
+  t.strictSame([wait(0).kill.aborted, limited.kill.aborted, limited.killHint], [true, false, undefined]);
+  await once(limited.kill, 'abort');
+  t.equal(patient.kill.aborted, false);
+  second.abort();
+  t.equal(patient.kill.aborted, true);
+});
+
+void t.test('a screen cleans messages but not data, and has a size even if its terminal reports none', async (t) => {
+  const [written, copied]: [string[], string[]] = [[], []];
+  const stream = Object.assign(new EventEmitter(), {
+    isTTY: true,
+    rows: 0,
+    columns: 0,
+    write: (text: string) => written.push(text),
+  });
+  const screen = createStreamScreen(stream as never, (text) => copied.push(text));
+  screen.write('\x1b[31ma\tb\x07\n');
+  screen.writeRaw('\x1b[31m');
+  t.strictSame(
+    [written, copied],
+    [
+      ['a\tb \n', '\x1b[31m'],
+      ['a\tb \n', '\x1b[31m'],
+    ],
+  );
+  t.strictSame([screen.isTerminal, screen.rows, screen.columns], [true, 24, 80]);
+  Object.assign(stream, { rows: 50, columns: 132 });
+  t.strictSame([screen.rows, screen.columns], [50, 132]);
+});
+
+void t.test('only an error that does not explain itself is called a bug', async (t) => {
+  t.equal(failureText(new OperatingError('NOT_UP', 'not\x07up')), 'not up');
+  t.equal(failureText(Object.assign(new Error('refused'), { name: 'ApiError' })), 'refused');
+  t.match(
+    failureText('thrown'),
+    new RegExp(`^thrown\\. This is a bug in Flotilla; .* ${home}/flotilla-bug-\\w+/error\\.txt$`),
+  );
+  process.env['TMPDIR'] = `${home}/absent`;
+  t.match(
+    failureText(new TypeError('odd')),
+    /^odd\. This is a bug in Flotilla; the details could not be saved \(ENOENT/,
+  );
+});
+
+void t.test('sizes are in powers of 1000, and times in whole seconds', async (t) => {
+  t.strictSame([0, 9, 10, 999, 1000, 9540, 9960, 21_400, 1e6, 1.25e9, 3e12, 4e15].map(sizeText), [
+    '0 B',
+    '9 B',
+    '10 B',
+    '999 B',
+    '1.0 kB',
+    '9.5 kB',
+    '10 kB',
+    '21 kB',
+    '1.0 MB',
+    '1.3 GB',
+    '3.0 TB',
+    '4000 TB',
+  ]);
+  t.equal(timeText(1_999), '1970-01-01T00:00:01Z');
+});
