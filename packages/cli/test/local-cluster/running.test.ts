@@ -1,0 +1,125 @@
+/** `flotilla up` runs a whole cluster in the test's process, and the other commands work on it. No pod is ever started. */
+import { eventually, failure, flotilla, output, start } from '../support/flotilla.ts';
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import t from 'tap';
+import { progressText } from '../../dist/local-cluster/foreground.js';
+import { workload } from '../support/api.ts';
+import { write } from '../support/home.ts';
+
+const map = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
+const list = (...items: readonly object[]) => ({ apiVersion: 'v1', kind: 'List', items });
+const initialObjects = write('initial.json', list(map('first'), map('first'), map('Bad!')));
+const config = {
+  name: 'dev',
+  processes: 'one',
+  ports: 'auto',
+  runtime: 'process',
+  initialObjects,
+  brain: { members: [{ name: 'brain-1' }] },
+  apiServers: [{ name: 'apiserver-1' }],
+  schedulers: 1,
+  controllers: 1,
+  dns: 0,
+  kubelets: [],
+};
+write('dev.json', config);
+write('web.json', list(workload('Deployment', 'web', { nodeSelector: { place: 'nowhere' } }), map('Worse!')));
+write('manifests/followed.json', map('followed'));
+
+const up = start('up --config dev.json --apply web.json --manifests manifests');
+t.teardown(up.pressCtrlC);
+await up.printed(/^! the cluster is up/m);
+const root = dirname((await output('kubeconfig --path')).trim());
+
+void t.test('up says what it has started and applied, and what to type next', async (t) => {
+  const parts = [
+    /^ *\d+\.\d\d s {2}images will not run/m,
+    /^ *\d+\.\d\d s {2}apiserver-1 is ready on \S+$/m,
+    /s {2}ready: elected, serving, and the first write was answered\n/,
+    /^configmap\/first created\nWarning: \S+initial\.json: .*"Bad!".*\ndeployment\.apps\/web created$/m,
+    /\n\nCluster dev is up after [\d.]+ s\. In another terminal:\n\n {4}export KUBECONFIG=[^]*Ctrl-C here does\n\nDashboard: http:\S+\nLogs: \S+\/dev\/logs\n! the cluster is up, but applying web\.json failed: .*"Worse!"/,
+  ];
+  for (const part of parts) t.match(up.output.stdout, part);
+  t.notMatch(up.output.stdout, /^flotilla: /m);
+  await up.printed(/^applied manifests\/followed\.json$/m);
+  t.match(await output('get cm -o name'), /first\n.*followed\n/);
+  t.match(JSON.parse(readFileSync(`${root}/up.json`, 'utf8')), {
+    sequence: 1,
+    config: /dev\.json$/,
+    manifests: /manifests$/,
+  });
+});
+
+void t.test('a second up says how to stop, show or grow the cluster', async (t) => {
+  const hint = `cluster dev is up already (process ${process.pid}): \`flotilla down --cluster dev\` stops it, \`flotilla status --cluster dev\` shows it`;
+  t.equal(await failure('up'), hint);
+  t.equal(
+    await failure('up --nodes 2', { env: { FLOTILLA_DETACHED: '1' } }),
+    `${hint}, \`flotilla node add --cluster dev\` adds a node`,
+  );
+  t.match(await failure('up --apply absent.yaml'), 'absent.yaml', 'a manifest is read before anything starts');
+  t.match(await failure(`up --registries ${write('registries.yaml', 'mirrors: 1')}`), 'registries.yaml');
+});
+
+void t.test('status shows the problems first, and then the members', async (t) => {
+  write('manifests/broken.yaml', '{');
+  await up.printed(/s {2}! .*broken\.yaml/);
+  const status = await output('status');
+  t.match(
+    status,
+    new RegExp(
+      `^cluster dev \\(\\S*dev\\.json\\) is up: https://\\S+, supervisor process ${process.pid}\nimages will not run.*\n(! .*\n)*! .*broken\\.yaml.*\n\nMEMBER `,
+    ),
+  );
+  t.match(await output(`status --kubeconfig ${root}/kubeconfig`), /\nELECTION +LEADER/);
+});
+
+void t.test('deleting a Deployment removes its pods', async (t) => {
+  t.match(await eventually(() => output('get pods')), /^NAME +READY +STATUS +RESTARTS +AGE\nweb-/);
+  await output('delete deployment web');
+  await eventually(async () => (await output('get pods,rs -o name')) === '');
+});
+
+void t.test('a node is added, stopped, started and removed', async (t) => {
+  t.equal(await failure('node add --label disk'), '--label: disk is not of the form key=value');
+  t.equal(
+    await output('node add --label disk=ssd,empty= --label zone=a --taint own=yes:NoSchedule'),
+    'node node-1 is Ready\n',
+  );
+  t.hasStrict(JSON.parse(await output('get node node-1 -o json')), {
+    metadata: { labels: { disk: 'ssd', empty: '', zone: 'a' } },
+  });
+  t.match(await output('get node node-1 -o yaml'), /key: own\b/);
+  t.equal(await output('node stop node-1'), 'node node-1 is stopped; it becomes NotReady when its lease expires\n');
+  t.equal(await output('node start node-1', { env: { KUBECONFIG: `${root}/kubeconfig` } }), 'node node-1 is Ready\n');
+  t.match(
+    await output('node remove node-1'),
+    /s {2}stopped node-1; `node add node-1` brings it back\nnode node-1 is removed\n$/,
+  );
+});
+
+void t.test('chaos refuses a cluster without replicas', async (t) => {
+  t.match(await flotilla('chaos'), { code: 1, stdout: /^$/, stderr: /cluster dev has no replicas/ });
+});
+
+void t.test('Ctrl-C stops the cluster and its dashboard, and is a success', async (t) => {
+  const [, link = ''] = await up.printed(/Dashboard: (\S+)/);
+  t.equal((await up.pressCtrlC()).code, 0);
+  t.equal(existsSync(`${root}/running.json`), false);
+  await eventually(() => fetch(link).then(() => false, Boolean));
+});
+
+void t.test('each event of a process is a line', async (t) => {
+  const line = (event: object, serves?: string) =>
+    progressText({ type: 'process', event: { name: 'dns', ...event }, serves } as never);
+  t.strictSame(
+    [
+      line({ type: 'ready', restarts: 1 }),
+      line({ type: 'ended', how: 'was killed', againInMs: 99.6 }),
+      line({ type: 'ended', how: 'was killed' }),
+      progressText({ type: 'stopping', text: 'waiting for 1 pod' }),
+    ],
+    ['dns is back', 'dns was killed; starting it again in 100 ms', 'dns was killed', 'waiting for 1 pod'],
+  );
+});
