@@ -3,7 +3,7 @@ import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import type { StackServiceSpec, StackServiceStatus } from '@flotilla/compose';
 import type { ServiceState } from '@flotilla/compose/project';
-import { type RecreationOptions, checkDataOutlivesPods, specAfterUp } from '../dist/project/cluster/recreation.js';
+import { type RecreationOptions, checkDataOutlivesPods, specAfterUp } from '../../../dist/project/cluster/recreation.js';
 
 const file: StackServiceSpec = { task: { image: 'db:1' } };
 const changed: StackServiceSpec = { task: { image: 'db:2' } };

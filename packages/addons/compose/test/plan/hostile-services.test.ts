@@ -2,8 +2,8 @@
 import t from 'tap';
 import { type Pod, missingImageVolumes } from '@flotilla/api';
 import { type Mount, type StackServiceSpec, type StackServiceStatus, problemsOf } from '@flotilla/compose';
-import type { PlanInput } from '../dist/plan/plan.js';
-import { advance } from '../dist/plan/rollout.js';
+import type { PlanInput } from '../../dist/plan/plan.js';
+import { advance } from '../../dist/plan/rollout.js';
 
 const retention = { containerId: 'a', volumesId: 'a' };
 const paths = (count: number): string[] => Array.from({ length: count }, (_, index) => `/${index}`);
