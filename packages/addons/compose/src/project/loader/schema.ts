@@ -79,7 +79,6 @@ const fileReferences = (directory: string) =>
   unique(list(fileReference), ({ source, target }) => target ?? `${directory}/${source}`);
 
 const context: Shape<string> = { read: (node, reading) => contextPath(string.read(node, reading), reading) };
-const sshKeys = dictionary(text, (item) => [assignment(item)[0], assignment(item)[1] ?? '']);
 const build = struct({
   context,
   dockerfile: string,
@@ -88,7 +87,7 @@ const build = struct({
   args: variables,
   provenance: text,
   sbom: text,
-  ssh: { ...sshKeys, print: (keys: object) => Object.entries(keys).map((key) => key.filter(Boolean).join('=')) },
+  ssh: { ...labels, print: (keys: object) => Object.entries(keys).map((key) => key.filter(Boolean).join('=')) },
   labels,
   cache_from: strings,
   cache_to: strings,
