@@ -1,7 +1,7 @@
 /** The rights and the policy of the add-on, and how a command enables it. */
 import { type KubeObject, addonSettings, configMaps, isAddonEnabled, type rbacV1 } from '@flotilla/api';
 import { type ApiClient, isForbidden, isNotFound, setAddons, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { type Clock, OperatingError, sleep, systemClock } from '@flotilla/base';
 import { stackServices } from '../stack-service/stack-service.ts';
 
 export const electionName = 'flotilla-compose';
@@ -75,17 +75,17 @@ export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unkn
  * administrator having done that.
  * @throws OperatingError `ADDON_DISABLED`
  */
-export async function enableCompose(client: ApiClient, signal?: AbortSignal): Promise<void> {
+export async function enableCompose(client: ApiClient, signal?: AbortSignal, clock: Clock = systemClock): Promise<void> {
   const mayEnable = await enable(client, signal);
-  const deadlineMs = systemClock.monotonicMs() + (mayEnable ? enableTimeoutMs : 0);
+  const deadlineMs = clock.monotonicMs() + (mayEnable ? enableTimeoutMs : 0);
   while (!(await isServed(client, signal))) {
-    if (systemClock.monotonicMs() >= deadlineMs) {
+    if (clock.monotonicMs() >= deadlineMs) {
       const advice = mayEnable
         ? 'it did not start: see `flotilla logs`'
         : 'ask an administrator to run `flotilla addons enable compose`';
       throw new OperatingError('ADDON_DISABLED', `the cluster does not run the compose add-on; ${advice}`);
     }
-    await sleep(systemClock, 100, signal);
+    await sleep(clock, 100, signal);
     signal?.throwIfAborted();
   }
 }

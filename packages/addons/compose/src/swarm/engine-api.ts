@@ -1,7 +1,7 @@
 /** The part of Docker's Engine API that is read here, under its own names. Durations are nanoseconds. */
 import type { KubeObject, StringMap } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { isRecord } from '@flotilla/base';
+import { type Clock, isRecord } from '@flotilla/base';
 import { shortHash } from '../stack-service/names.ts';
 
 /** Swarm's secrets and networks are shared between stacks, so all its objects are in one namespace. */
@@ -16,6 +16,7 @@ export interface Call {
   /** The header `X-Registry-Auth`. */
   readonly registryAuth: string | undefined;
   readonly signal: AbortSignal;
+  readonly clock: Clock;
 }
 
 /** The verbs of `/services`, `/nodes` and the like. `ref` is an ID, the start of one, or a name. */

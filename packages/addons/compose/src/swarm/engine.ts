@@ -6,7 +6,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import { hostname } from 'node:os';
 import { ApiError, type ApiClient } from '@flotilla/api-client';
 import type { RestConnection } from '@flotilla/api-client/rest';
-import { messageOf } from '@flotilla/base';
+import { type Clock, messageOf, systemClock } from '@flotilla/base';
 import { type Call, type Collection, EngineError } from './engine-api.ts';
 import { streamLogs } from './logs.ts';
 import { listNodes, nodes } from './nodes.ts';
@@ -19,6 +19,8 @@ export interface EngineOptions {
   readonly connect: () => Promise<{ readonly client: ApiClient; readonly connection: RestConnection }>;
   /** Flotilla's version. */
   readonly version: string;
+  /** Default: the system's clock. */
+  readonly clock?: Clock;
 }
 
 const apiVersions = { ApiVersion: '1.47', MinAPIVersion: '1.41' };
@@ -59,7 +61,7 @@ function send(response: ServerResponse, status: number, body: unknown): void {
 async function serve(
   request: IncomingMessage,
   response: ServerResponse,
-  { connect, version }: EngineOptions,
+  { connect, version, clock = systemClock }: EngineOptions,
 ): Promise<void> {
   const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://engine');
   const [, first = '', ref, verb] = pathname
@@ -76,7 +78,7 @@ async function serve(
   response.once('close', () => closed.abort());
   const { client, connection } = await connect();
   const registryAuth = request.headersDistinct['x-registry-auth']?.[0];
-  const call: Call = { client, query, body: await bodyOf(request), registryAuth, signal: closed.signal };
+  const call: Call = { client, query, body: await bodyOf(request), registryAuth, signal: closed.signal, clock };
   if (!collection) return send(response, 200, await infoOf(call, version));
   if (verb === 'logs' && ref && (first === 'services' || first === 'tasks'))
     return await streamLogs(call, { of: first, ref, connection, response });

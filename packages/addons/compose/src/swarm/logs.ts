@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { isFinished } from '@flotilla/api';
 import { type RestConnection, readText } from '@flotilla/api-client/rest';
-import { allEnded, markHandled, messageOf, sleep, systemClock, readLogLines } from '@flotilla/base';
+import { allEnded, markHandled, messageOf, readLogLines, sleep } from '@flotilla/base';
 import { type Call, namespace } from './engine-api.ts';
 import { findService, listServices } from './services.ts';
 import { type SwarmTask, findTask, listTasks, serviceIdOf } from './tasks.ts';
@@ -44,7 +44,7 @@ export async function streamLogs(call: Call, request: LogRequest): Promise<void>
       markHandled(copy);
       copies.set(key, copy);
     }
-    if (follows) await sleep(systemClock, pollMs, call.signal);
+    if (follows) await sleep(call.clock, pollMs, call.signal);
   }
   await allEnded([...copies.values()]);
   response.end();

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { persistentVolumeClaims, secrets, volumePerNodeAnnotation } from '@flotilla/api';
 import { isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
-import { isRecord, sleep, systemClock } from '@flotilla/base';
+import { isRecord, sleep } from '@flotilla/base';
 import { problemsOf } from '../plan/problems.ts';
 import { isGlobal, isJob } from '../plan/subject.ts';
 import { objectNameOf } from '../stack-service/names.ts';
@@ -230,11 +230,11 @@ async function replaceSpec(
 }
 
 /** Waits until the controller has seen a spec, so that the next request does not get the state of the last one. Returns its objection. */
-async function verdictOn({ client, signal }: Call, written: StackService): Promise<string | undefined> {
+async function verdictOn({ client, signal, clock }: Call, written: StackService): Promise<string | undefined> {
   for (
-    const endMs = systemClock.monotonicMs() + verdictTimeoutMs;
-    systemClock.monotonicMs() < endMs;
-    await sleep(systemClock, 50, signal)
+    const endMs = clock.monotonicMs() + verdictTimeoutMs;
+    clock.monotonicMs() < endMs;
+    await sleep(clock, 50, signal)
   ) {
     const { status = {} } = await client.resource(stackServices).get(written.metadata, { signal });
     if ((status.observedGeneration ?? 0) >= (written.metadata.generation ?? 0))

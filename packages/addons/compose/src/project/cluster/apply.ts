@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { type KubeObject, configMaps, isTerminating, namespaces, persistentVolumeClaims, secrets } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { type Clock, OperatingError, sleep, systemClock } from '@flotilla/base';
 import { type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
@@ -33,6 +33,8 @@ export interface ApplyOptions {
   readonly forced: readonly string[];
   /** Whether services that are recreated get new anonymous volumes. */
   readonly renewsVolumes: boolean;
+  /** Times the wait for an object that is being deleted. Default: the system's clock. */
+  readonly clock?: Clock;
 }
 
 /** @returns the StackServices as they are stored, by their names in the file */
@@ -53,7 +55,7 @@ export async function applyProject(
           'COMPOSE_BUSY',
           `${type.kind} ${found.metadata.name} is being deleted: try again when it is gone`,
         );
-      await sleep(systemClock, pollMs);
+      await sleep(options.clock ?? systemClock, pollMs);
       found = await unlessNotFound(resource.get(object.metadata));
     }
     if (found) return;
