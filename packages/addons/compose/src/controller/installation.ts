@@ -75,7 +75,11 @@ export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unkn
  * administrator having done that.
  * @throws OperatingError `ADDON_DISABLED`
  */
-export async function enableCompose(client: ApiClient, signal?: AbortSignal, clock: Clock = systemClock): Promise<void> {
+export async function enableCompose(
+  client: ApiClient,
+  signal?: AbortSignal,
+  clock: Clock = systemClock,
+): Promise<void> {
   const mayEnable = await enable(client, signal);
   const deadlineMs = clock.monotonicMs() + (mayEnable ? enableTimeoutMs : 0);
   while (!(await isServed(client, signal))) {

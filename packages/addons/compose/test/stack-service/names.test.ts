@@ -7,3 +7,20 @@ await t.test("Docker's names become distinct DNS labels, and valid ones stay", a
   t.equal(new Set(names).size, names.length);
   for (const name of names) t.match(name, /^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$/);
 });
+
+await t.test(
+  "a name that has to change keeps its letters, and ends with the start of the original's SHA-256",
+  async (t) => {
+    const cases = [
+      ['a', 'a'],
+      ['x'.repeat(40), 'x'.repeat(40)],
+      ['x'.repeat(41), `${'x'.repeat(34)}-31645`],
+      ['a_b', 'a-b-648fa'],
+      ['Web', 'web-29751'],
+      ['1st', 'x1st-e01dd'],
+      ['db_', 'db-a5176'],
+    ] as const;
+    for (const [name, objectName] of cases) t.equal(objectNameOf(name), objectName);
+    t.match(objectNameOf('a._b'), /^a-b-\w{5}$/);
+  },
+);

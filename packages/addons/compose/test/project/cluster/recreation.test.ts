@@ -1,9 +1,16 @@
 /** The changes that `up` makes to a service that exists. */
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
-import type { StackServiceSpec, StackServiceStatus } from '@flotilla/compose';
+import type { StackServiceSpec, StackServiceStatus, UpdateStatus } from '@flotilla/compose';
 import type { ServiceState } from '@flotilla/compose/project';
-import { type RecreationOptions, checkDataOutlivesPods, specAfterUp } from '../../../dist/project/cluster/recreation.js';
+import {
+  type RecreationOptions,
+  checkDataOutlivesPods,
+  runningSpec,
+  specAfterUp,
+  stoppedSpec,
+} from '../../../dist/project/cluster/recreation.js';
+import { pod, podStatus } from '../../support/objects.ts';
 
 const file: StackServiceSpec = { task: { image: 'db:1' } };
 const changed: StackServiceSpec = { task: { image: 'db:2' } };
@@ -12,14 +19,14 @@ const stored: StackServiceSpec = { task: { ...file.task, forceUpdate: 0, retenti
 const stopped = { ...stored, stopped: true };
 
 function stateOf(spec: StackServiceSpec, status: StackServiceStatus = {}, podPhases = ['Running']): ServiceState {
-  const pod = (phase: string): Pod => ({
+  const inPhase = (phase: string): Pod => ({
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name: 'db' },
     spec: { containers: [], nodeName: 'n1' },
     status: { phase },
   });
-  return { object: { apiVersion: '', kind: '', metadata: { name: 'db' }, spec, status }, pods: podPhases.map(pod) };
+  return { object: { apiVersion: '', kind: '', metadata: { name: 'db' }, spec, status }, pods: podPhases.map(inPhase) };
 }
 
 function outcomeOf({ task }: StackServiceSpec): string {
@@ -30,6 +37,8 @@ function outcomeOf({ task }: StackServiceSpec): string {
 
 const plain: RecreationOptions = { recreate: 'changed', renewsVolumes: false, followsDependency: false };
 const running = stateOf(stored);
+const update = (state: UpdateStatus['state']): UpdateStatus => ({ state, message: '', startedAt: '' });
+const rolledBackTo = (currentSpec: StackServiceSpec) => ({ update: update('rollback_completed'), currentSpec });
 const cases: readonly [string, StackServiceSpec, ServiceState, Partial<RecreationOptions>, string][] = [
   ['the same file', file, running, {}, 'unchanged'],
   ['another number of replicas', { ...file, replicas: 3 }, running, {}, 'unchanged'],
@@ -39,6 +48,12 @@ const cases: readonly [string, StackServiceSpec, ServiceState, Partial<Recreatio
   ['a stopped service', file, stateOf(stopped), {}, 'restarted'],
   ['a stopped service that has changed', changed, stateOf(stopped), {}, 'recreated'],
   ['a service that has exited', file, stateOf(stored, { phase: 'Completed' }), {}, 'restarted'],
+  ['a service that has failed', file, stateOf(stored, { phase: 'Failed' }), {}, 'restarted'],
+  ['a service that keeps crashing', file, { ...running, pods: [pod(podStatus.crashing())] }, {}, 'restarted'],
+  ['a service whose update has completed', file, stateOf(stored, { update: update('completed') }), {}, 'unchanged'],
+  ['a service whose update is paused', file, stateOf(stored, { update: update('paused') }), {}, 'restarted'],
+  ['a service whose update was rolled back', file, stateOf(stored, rolledBackTo(changed)), {}, 'restarted'],
+  ['the file that a rollback went back to', file, stateOf(stored, rolledBackTo(stored)), {}, 'unchanged'],
   ['a dependency with restart: true', file, running, { followsDependency: true }, 'restarted'],
   ['--force-recreate', file, running, { recreate: 'always' }, 'recreated'],
   ['--no-recreate', changed, running, { recreate: 'never' }, 'unchanged'],
@@ -68,4 +83,47 @@ await t.test('the pods of an earlier version are not replaced without a word', a
   t.throws(() => checkDataOutlivesPods('db', stateOf(withVolume, {}, ['Failed'])), refusal);
   t.doesNotThrow(() => checkDataOutlivesPods('db', stateOf(earlier, {}, ['Succeeded'])));
   t.doesNotThrow(() => checkDataOutlivesPods('db', running));
+});
+
+await t.test('each run has a higher forceUpdate than the last, and a new service has IDs of its own', async (t) => {
+  const present = stateOf({ task: { ...stored.task, forceUpdate: 4 } });
+  t.equal(specAfterUp(changed, present, plain).task.forceUpdate, 5);
+  t.equal(specAfterUp(file, present, { ...plain, followsDependency: true }).task.forceUpdate, 5);
+  const { task } = specAfterUp(file, undefined, plain);
+  t.match(task, {
+    image: 'db:1',
+    forceUpdate: 0,
+    retention: { containerId: /^[0-9a-f]{10}$/, volumesId: /^[0-9a-f]{10}$/ },
+  });
+});
+
+await t.test('after a rollback, commands continue with the spec that runs, and with its volumes', async (t) => {
+  const rejected = { task: { image: 'db:3', retention: { containerId: 'x', volumesId: 'x' } } };
+  const present = stateOf(rejected, rolledBackTo(stored), []);
+  t.equal(outcomeOf(specAfterUp(changed, present, plain)), 'recreated');
+  t.strictSame(stoppedSpec(present), stopped);
+  t.equal(runningSpec(stateOf(rejected, { update: update('paused'), currentSpec: stored }).object), rejected);
+});
+
+await t.test('a stopped service remembers each node of its pods once, and gets IDs if it had none', async (t) => {
+  const pods = ['n2', undefined, 'n1', 'n2'].map((nodeName) => ({ ...pod({}), spec: { containers: [], nodeName } }));
+  t.strictSame(stoppedSpec({ ...running, pods }).task.retention, { ...retention, nodes: ['n1', 'n2'] });
+  t.match(stoppedSpec(stateOf(file)).task.retention, { containerId: /^\w{10}$/, volumesId: /^\w{10}$/ });
+});
+
+await t.test("an earlier version's jobs, named volumes and tmpfs mounts hold nothing that could be lost", async (t) => {
+  const mounts = [
+    { type: 'volume', source: 'data', target: '/a' },
+    { type: 'tmpfs', target: '/b' },
+  ] as const;
+  const anonymous = [...mounts, { type: 'volume', target: '/c' }] as const;
+  const check = (state: ServiceState) => () => checkDataOutlivesPods('db', state);
+  t.doesNotThrow(check(stateOf({ ...file, mode: 'replicated-job' })));
+  t.doesNotThrow(check(stateOf({ task: { ...file.task, mounts } }, {}, ['Failed'])));
+  t.throws(check(stateOf({ task: { ...file.task, mounts: anonymous } }, {}, ['Failed'])), {
+    code: 'COMPOSE_DATA_AT_RISK',
+  });
+  t.throws(check(stateOf(file, {}, ['Failed', 'Running'])), {
+    message: /^service db was started by an earlier version .* Named volumes and bind mounts are safe/,
+  });
 });

@@ -1,0 +1,335 @@
+/** What each key of a service becomes in its StackService, and which keys are reported as having no effect. */
+import t from 'tap';
+import { buildWarnings } from '@flotilla/compose/project';
+import {
+  type TranslationSetup,
+  describeRefusal,
+  load,
+  translateFile,
+  web,
+  withFixedPaths,
+} from '../../support/projects.ts';
+import { asJson } from '../../support/results.ts';
+
+const plainTask = {
+  image: 'i',
+  pullPolicy: 'IfNotPresent',
+  restart: { condition: 'none' },
+  networks: [{ name: 'default' }],
+};
+const allAtOnce = { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' };
+
+/** The keys of the service, the fields in which its task then differs from `plainTask`, and the warnings. */
+type TaskCase = readonly [keys: string, fields: object, ...warnings: readonly string[]];
+
+const aliased = (...aliases: readonly string[]) => ({ networks: [{ name: 'default', aliases }] });
+const notMissing = 'pull_policy: ignored: the image is fetched only if it is missing';
+const notLabel = "hostname: not a DNS label, so it is only the service's alias";
+
+const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
+  'the process': [
+    ['entrypoint: a b, command: [c], working_dir: /w', { entrypoint: ['a', 'b'], command: ['c'], workingDir: '/w' }],
+    ['entrypoint: [], command: [c]', { entrypoint: [], command: ['c'] }],
+    ['environment: [A=1, B=, UNSET]', { environment: { A: '1', B: '' } }],
+    ['tty: true, stdin_open: true, attach: false', { tty: true, stdin: true }],
+    ['working_dir: "", user: "", hostname: ""', {}],
+    ['stop_grace_period: 0s', { stopGraceSeconds: 0 }],
+    ['stop_grace_period: 1001ms', { stopGraceSeconds: 2 }],
+    [
+      'labels: {a: label, b: label}, annotations: {b: annotation, c: annotation}',
+      { labels: { a: 'label', b: 'label', c: 'annotation' } },
+    ],
+    [
+      'labels: {"a b": x}, annotations: {"c d": x}, deploy: {labels: {"e f": x}}',
+      {},
+      ...['annotations.c d', 'labels.a b', 'deploy.labels.e f'].map(
+        (key) => `${key}: ignored: not a valid name for an annotation`,
+      ),
+    ],
+  ],
+  'the image': [
+    ['pull_policy: never', { pullPolicy: 'Never' }],
+    ['pull_policy: always', { pullPolicy: 'Always' }],
+    ['pull_policy: missing', {}],
+    ['pull_policy: build, build: .', {}],
+    ['pull_policy: always, build: .', {}, notMissing],
+    ['pull_policy: daily', {}, notMissing],
+    ['image: !reset null, build: .', { image: 'shop-web' }],
+  ],
+  'the restart policy': [
+    ['restart: "no"', {}],
+    ['restart: always', { restart: { condition: 'any' } }],
+    ['restart: unless-stopped', { restart: { condition: 'any' } }],
+    ['restart: on-failure', { restart: { condition: 'on-failure' } }],
+    ['restart: on-failure:0', { restart: { condition: 'on-failure' } }],
+    ['restart: on-failure:3', { restart: { condition: 'on-failure', maxAttempts: 3 } }],
+    ['restart: on-failure:12', { restart: { condition: 'on-failure', maxAttempts: 12 } }],
+    [
+      'deploy: {restart_policy: {condition: on-failure, max_attempts: 2}}',
+      { restart: { condition: 'on-failure', maxAttempts: 2 } },
+    ],
+    ['deploy: {restart_policy: {condition: any, max_attempts: 0}}', { restart: { condition: 'any' } }],
+    ['restart: always, deploy: {restart_policy: {condition: none}}', {}],
+    ['deploy: {restart_policy: {}}', { restart: undefined }],
+    ['deploy: {mode: replicated}', {}],
+    ['deploy: {mode: global}', { restart: undefined }],
+    ['restart: "no", deploy: {mode: global}', {}],
+    ['deploy: {update_config: {}}', { restart: undefined, drains: true }],
+    ['deploy: {rollback_config: {}}', { restart: undefined }],
+  ],
+  security: [
+    ['user: "1:2", read_only: true, privileged: true', { user: '1:2', readOnly: true, privileged: true }],
+    ['cap_add: [A], cap_drop: [B]', { capAdd: ['A'], capDrop: ['B'] }],
+    [
+      'group_add: [10, a1, 1a]',
+      { groups: [10] },
+      'group_add: a1 is ignored: give its number',
+      'group_add: 1a is ignored: give its number',
+    ],
+    ['security_opt: [no-new-privileges]', { noNewPrivileges: true }],
+    ['security_opt: ["no-new-privileges=false"]', {}],
+    [
+      'security_opt: ["no-new-privileges:true", "label=disable"]',
+      { noNewPrivileges: true },
+      'security_opt: label=disable is ignored: not supported',
+    ],
+    ['security_opt: ["no-new-privileges:yes"]', {}, 'security_opt: no-new-privileges:yes is ignored: not supported'],
+    [
+      'security_opt: ["label=no-new-privileges"]',
+      {},
+      'security_opt: label=no-new-privileges is ignored: not supported',
+    ],
+  ],
+  'the health check': [
+    [
+      'healthcheck: {test: a, interval: 1s, timeout: 2s, retries: 3, start_period: 3500ms}',
+      {
+        healthcheck: {
+          test: ['CMD-SHELL', 'a'],
+          intervalSeconds: 1,
+          timeoutSeconds: 2,
+          retries: 3,
+          startPeriodSeconds: 4,
+        },
+      },
+    ],
+    ['healthcheck: {test: a, disable: true}', { healthcheck: { test: ['NONE'] } }],
+    ['healthcheck: {test: [], interval: 0s, retries: 0}', {}],
+  ],
+  resources: [
+    [
+      'cpus: 0.5, mem_limit: 2k, mem_reservation: 1k',
+      { limits: { cpus: 0.5, memoryBytes: 2048 }, reservations: { memoryBytes: 1024 } },
+    ],
+    [
+      'deploy: {resources: {limits: {cpus: "2", memory: 2k}, reservations: {cpus: "1", memory: 1k}}}',
+      { limits: { cpus: 2, memoryBytes: 2048 }, reservations: { cpus: 1, memoryBytes: 1024 } },
+    ],
+  ],
+  placement: [
+    [
+      'deploy: {placement: {constraints: [node.role==worker], preferences: [{spread: node.labels.a}, {}], max_replicas_per_node: 1}}',
+      { placement: { constraints: ['node.role==worker'], spread: ['node.labels.a'], maxReplicasPerNode: 1 } },
+    ],
+    [
+      'deploy: {placement: {max_replicas_per_node: 2}}',
+      {},
+      'deploy.placement.max_replicas_per_node: ignored: only 1 is supported',
+    ],
+  ],
+  'names and networks': [
+    ['hostname: a', { hostname: 'a', ...aliased('a') }],
+    ['hostname: db-1x', { hostname: 'db-1x', ...aliased('db-1x') }],
+    ['hostname: db.local', aliased('db.local'), notLabel],
+    ['hostname: db-', aliased('db-'), notLabel],
+    ['container_name: own, networks: {default: {aliases: [own, web, more]}}', aliased('own', 'more')],
+    ['dns_search: a.test', { dnsSearch: ['a.test'] }],
+    [
+      'extra_hosts: ["a=10.0.0.1", "b=host-gateway"]',
+      { extraHosts: [{ name: 'a', address: '10.0.0.1' }] },
+      'extra_hosts: b=host-gateway is ignored: not an IP address',
+    ],
+    ['network_mode: host, dns_search: a', { networks: undefined, networkMode: 'host', dnsSearch: ['a'] }],
+    ['network_mode: none', { networks: undefined, networkMode: 'none' }],
+    [
+      'network_mode: none, ports: [80]',
+      { networks: undefined, networkMode: 'none' },
+      'ports: ignored in network mode none',
+    ],
+    ['network_mode: bridge', {}, 'network_mode: ignored: the service joins the default network'],
+  ],
+  'watch rules': [
+    ['build: ., develop: {watch: [{path: a, action: rebuild}]}', {}],
+    ['develop: {watch: [{path: a, action: sync+exec, target: /t, exec: {command: a, working_dir: /w}}]}', {}],
+    [
+      'develop: {watch: [{path: a, action: rebuild}]}',
+      {},
+      'develop.watch: rebuild brings no files into a service without a build',
+    ],
+  ],
+  'keys without effect': [
+    ['init: true, ulimits: {}, oom_kill_disable: false', {}, 'init: ignored: not supported'],
+    ['build: {target: t, args: [A=1], network: host}', {}, 'build.network: ignored: not supported'],
+    ['healthcheck: {start_interval: 1s}', {}, 'healthcheck.start_interval: ignored: not supported'],
+    [
+      'deploy: {restart_policy: {condition: none, delay: 1s}}',
+      {},
+      'deploy.restart_policy.delay: ignored: not supported',
+    ],
+  ],
+};
+
+for (const [subject, cases] of Object.entries(taskCases)) {
+  await t.test(`the keys for ${subject} become fields of the task, or warnings`, async (t) => {
+    for (const [keys, fields, ...expected] of cases) {
+      const { task, warnings } = translateFile(`${web()}\n---\nservices: {web: {${keys}}}`);
+      t.strictSame(
+        [task, warnings],
+        [asJson({ ...plainTask, ...fields }), expected.map((line) => `services.web.${line}`)],
+        keys,
+      );
+    }
+  });
+}
+
+await t.test("a StackService lies in its project's namespace, and remembers its name in the file", async (t) => {
+  const { services } = translateFile('services: {my_db: {image: i, deploy: {labels: {a: b}}}}', {
+    flags: { name: 'a_b' },
+  });
+  t.strictSame(services['my_db'], {
+    apiVersion: 'compose.flotilla.dev/v1alpha1',
+    kind: 'StackService',
+    metadata: {
+      name: 'my-db-e0a37',
+      namespace: 'a-b-648fa',
+      labels: { 'compose.flotilla.dev/project': 'a-b-648fa' },
+      annotations: { a: 'b', 'compose.flotilla.dev/name': 'my_db' },
+    },
+    spec: { task: { ...plainTask, ...aliased('my_db') }, update: allAtOnce },
+  });
+});
+
+await t.test('`scale` and `deploy` become the mode, the replicas and the policies of updates', async (t) => {
+  const cases: readonly (readonly [string, object])[] = [
+    ['scale: 0', { replicas: 0 }],
+    ['deploy: {replicas: 2, endpoint_mode: vip}', { replicas: 2, endpointMode: 'vip' }],
+    ...['replicated', 'global', 'replicated-job', 'global-job'].map(
+      (mode) => [`deploy: {mode: ${mode}}`, { mode }] as const,
+    ),
+    [
+      'deploy: {update_config: {parallelism: 2, delay: 3s, monitor: 4s, order: start-first, max_failure_ratio: 0.5, failure_action: pause}}',
+      {
+        update: {
+          parallelism: 2,
+          delaySeconds: 3,
+          monitorSeconds: 4,
+          order: 'start-first',
+          maxFailureRatio: 0.5,
+          failureAction: 'pause',
+        },
+      },
+    ],
+    ['deploy: {rollback_config: {failure_action: continue}}', { rollback: { failureAction: 'continue' } }],
+  ];
+  for (const [keys, fields] of cases) {
+    const { spec, warnings } = translateFile(web(keys));
+    t.strictSame(asJson([{ ...spec, task: undefined }, warnings]), [{ update: allAtOnce, ...fields }, []], keys);
+  }
+});
+
+await t.test('a service waits for the enabled services that it depends on', async (t) => {
+  const { spec } = translateFile(`
+services:
+  web:
+    image: i
+    depends_on:
+      a: {condition: service_started}
+      b: {condition: service_healthy, required: false}
+      my_db: {condition: service_completed_successfully}
+      debug: {condition: service_started, required: false}
+  a: {image: i}
+  b: {image: i}
+  my_db: {image: i}
+  debug: {image: i, profiles: [debug]}`);
+  t.strictSame(spec?.dependsOn, [
+    { service: 'a', condition: 'started' },
+    { service: 'b', condition: 'healthy', optional: true },
+    { service: 'my-db-e0a37', condition: 'completed' },
+  ]);
+});
+
+await t.test('a service has the aliases of links to it on each network, also those of disabled services', async (t) => {
+  const { task, warnings } = translateFile(`
+services:
+  web: {image: i, networks: [my_net, b, c, d]}
+  db: {image: i, links: [web]}
+  debug: {image: i, profiles: [debug], links: ["web:site", "db:sql"]}
+networks: {my_net: {internal: true, driver: bridge}, b: {driver: overlay, internal: false}, c: {driver: macvlan}, d: {external: true}}`);
+  const aliases = ['site'];
+  t.strictSame(task?.networks, [
+    { name: 'my-net-01e69', aliases, internal: true },
+    ...['b', 'c', 'd'].map((name) => ({ name, aliases })),
+  ]);
+  t.strictSame(warnings, [
+    'networks.c.driver: ignored: not supported',
+    "networks.d.external: ignored: the network joins only this project's services",
+  ]);
+});
+
+await t.test('a port is published at the address that the kind of cluster can serve', async (t) => {
+  const port = { target: 80, published: 8080, protocol: 'TCP' };
+  const notServed = (address: string): string =>
+    `services.web.ports: ${address} is not served: the port answers at 127.0.0.1`;
+  const cases: readonly (readonly [string, NonNullable<TranslationSetup['cluster']>, object, ...string[]])[] = [
+    ['"8080-8090:80"', 'local', port],
+    ['"80/sctp"', 'local', { target: 80, protocol: 'SCTP' }],
+    ['{target: 80, published: "8080", mode: host}', 'local', { ...port, mode: 'host' }],
+    ['"127.0.0.1:8080:80"', 'local', { ...port, hostIP: '127.0.0.1' }],
+    ['"192.0.2.1:8080:80"', 'local', port, notServed('192.0.2.1')],
+    ['"192.0.2.1:8080:80"', 'machines', { ...port, hostIP: '192.0.2.1' }],
+    ['"192.0.2.1:8080:80"', 'remote', { ...port, hostIP: '192.0.2.1' }],
+    ['"127.0.0.2:8080:80"', 'remote', { ...port, hostIP: '127.0.0.1' }, notServed('127.0.0.2')],
+    ['"0.0.0.0:8080:80", "[::]:8080:80"', 'machines', port],
+  ];
+  for (const [ports, cluster, published, ...expected] of cases) {
+    const { spec, warnings } = translateFile(web(`ports: [${ports}]`), { cluster });
+    t.strictSame([spec?.ports, warnings], [[published], expected], `${ports} on a ${cluster} cluster`);
+  }
+});
+
+await t.test('a service that could not run is refused with its place in the file', async (t) => {
+  const restarts = 'no, always, unless-stopped, on-failure';
+  const cases = [
+    ['restart: on-failure:3x', `.restart: must be one of ${restarts}, not "on-failure:3x"`],
+    ['restart: not-on-failure:3', `.restart: must be one of ${restarts}, not "not-on-failure:3"`],
+    ['deploy: {mode: x}', '.deploy.mode: must be one of replicated, global, replicated-job, global-job, not "x"'],
+    ['deploy: {endpoint_mode: x}', '.deploy.endpoint_mode: must be one of vip, dnsrr, not "x"'],
+    [
+      'deploy: {restart_policy: {condition: x}}',
+      '.deploy.restart_policy.condition: must be one of any, on-failure, none, not "x"',
+    ],
+    [
+      'deploy: {update_config: {failure_action: x}}',
+      '.deploy.update_config.failure_action: must be one of pause, continue, rollback, not "x"',
+    ],
+    ['ports: [{target: 1, protocol: x}]', '.ports: must be one of TCP, UDP, SCTP, not "X"'],
+    ['ports: [{target: 1, mode: x}]', '.ports: must be one of ingress, host, not "x"'],
+    ['ports: ["1:1", "1:2"], entrypoint: []', ': port 1/TCP is published twice; an empty entrypoint needs a command'],
+    ['image: !reset null, provider: {type: t}', ': needs an image or a build: providers are not supported'],
+  ] as const;
+  for (const [keys, message] of cases)
+    t.equal(
+      describeRefusal(() => translateFile(`${web()}\n---\nservices: {web: {${keys}}}`)),
+      `compose.yaml:3: services.web${message}`,
+      keys,
+    );
+});
+
+await t.test('`compose build` warns only of the keys of builds', async (t) => {
+  const build = 'build: {ssh: [default], secrets: [{source: key, target: t, uid: "1"}]}';
+  const { project } = load(`${web(`init: true, ${build}`)}\nsecrets: {key: {file: k}}`);
+  t.strictSame(withFixedPaths(buildWarnings(project)), [
+    '/home/shop/compose.yaml:1: services.web.build.ssh: ignored: not supported',
+    '/home/shop/compose.yaml:1: services.web.build.secrets.uid: ignored: not supported',
+  ]);
+});

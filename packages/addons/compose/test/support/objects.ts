@@ -1,0 +1,120 @@
+/** Builds the StackServices, pods and nodes that the pure functions take. The service is `web` in the namespace `shop`. */
+import { type ContainerStatus, type Node, type Pod, type PodStatus, timestamp } from '@flotilla/api';
+import type { StackService, StackServiceSpec, StackServiceStatus, Task } from '@flotilla/compose';
+import type { PlanInput } from '../../dist/plan/plan.js';
+import { revisionOf } from '../../dist/plan/pod-template.js';
+import type { ClusterFacts, Subject } from '../../dist/plan/subject.js';
+import { type Pace, type Workload, workloadsOf } from '../../dist/plan/workloads.js';
+
+export const nowMs = Date.parse('2026-01-01T12:00:00Z');
+export const secondsAgo = (seconds: number): string => timestamp(nowMs - seconds * 1000);
+
+export const selector = { 'compose.flotilla.dev/service': 'web' };
+export const retention = { containerId: 'c', volumesId: 'v' };
+export const steadyPace: Pace = { policy: {}, isPaused: false, tolerated: 0 };
+const machines: ClusterFacts = { nodes: [], hasManagers: true, hasVirtualIps: true };
+
+export function spec(task: Partial<Task> = {}, fields: Omit<StackServiceSpec, 'task'> = {}): StackServiceSpec {
+  return { task: { image: 'i', ...task }, ...fields };
+}
+
+export function subject(of: StackServiceSpec, cluster: Partial<ClusterFacts> = {}): Subject {
+  return { namespace: 'shop', name: 'web', spec: of, cluster: { ...machines, ...cluster } };
+}
+
+/** Returns the service at its second generation. */
+export function stackService(of: StackServiceSpec, status?: StackServiceStatus, name = 'web'): StackService {
+  const metadata = { namespace: 'shop', name, uid: `uid-${name}`, generation: 2 };
+  return { apiVersion: 'compose.flotilla.dev/v1alpha1', kind: 'StackService', metadata, spec: of, status };
+}
+
+export function node(name: string, labels: Record<string, string> = {}, fields: Node['spec'] = {}): Node {
+  return { apiVersion: 'v1', kind: 'Node', metadata: { name, labels }, spec: fields };
+}
+
+export function container(fields: Partial<ContainerStatus>): Pick<PodStatus, 'containerStatuses'> {
+  return { containerStatuses: [{ name: 'web', image: 'i', imageID: '', ready: false, restartCount: 0, ...fields }] };
+}
+
+function running(ready: string, seconds: number, fields: Partial<ContainerStatus> = {}): PodStatus {
+  return {
+    phase: 'Running',
+    conditions: [
+      { type: 'PodScheduled', status: 'True', lastTransitionTime: secondsAgo(1000) },
+      { type: 'Ready', status: ready, lastTransitionTime: secondsAgo(seconds) },
+    ],
+    ...container({ state: { running: { startedAt: secondsAgo(seconds) } }, ...fields }),
+  };
+}
+
+const crash = { restartCount: 1, lastState: { terminated: { exitCode: 3 } } };
+
+/** The statuses that a kubelet reports. Each argument in seconds is the time that the pod has been in that state. */
+export const podStatus = {
+  creating: (): PodStatus => ({
+    phase: 'Pending',
+    ...container({ state: { waiting: { reason: 'ContainerCreating' } } }),
+  }),
+  unpullable: (): PodStatus => ({
+    phase: 'Pending',
+    ...container({ state: { waiting: { reason: 'ErrImagePull', message: 'not found' } } }),
+  }),
+  crashing: (restartCount = 1): PodStatus => ({
+    phase: 'Running',
+    ...container({ ...crash, restartCount, state: { waiting: { reason: 'CrashLoopBackOff' } } }),
+  }),
+  unready: (seconds = 0): PodStatus => running('False', seconds),
+  ready: (seconds = 60): PodStatus => running('True', seconds),
+  readyAfterCrash: (seconds = 60): PodStatus => running('True', seconds, crash),
+  exited: (exitCode: number): PodStatus => ({
+    phase: exitCode === 0 ? 'Succeeded' : 'Failed',
+    ...container({ state: { terminated: { exitCode } } }),
+  }),
+};
+
+export interface PodOptions {
+  readonly name?: string;
+  /** The spec that the pod runs. Default: one that no service has. */
+  readonly of?: StackServiceSpec;
+  readonly slot?: string;
+  readonly ageSeconds?: number;
+  /** The time since the end of its grace period. Default: it is not being deleted. */
+  readonly overdueSeconds?: number;
+}
+
+export function pod(status: PodStatus | undefined, options: PodOptions = {}): Pod {
+  const { name = 'web-a', of, slot, ageSeconds = 100, overdueSeconds } = options;
+  const labels = {
+    ...selector,
+    'compose.flotilla.dev/revision': of ? revisionOf(subject(of)) : 'earlier',
+    ...(slot !== undefined && { 'compose.flotilla.dev/slot': slot }),
+  };
+  const deletion = overdueSeconds === undefined ? {} : { deletionTimestamp: secondsAgo(overdueSeconds) };
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { namespace: 'shop', name, labels, creationTimestamp: secondsAgo(ageSeconds), ...deletion },
+    spec: { containers: [{ name: 'web', image: 'i' }] },
+    ...(status && { status }),
+  };
+}
+
+/** Returns the workloads of a spec as they are stored: at generation 1, with their name as UID, and each with the status of its index. */
+export function storedWorkloads(of: Subject, ...statuses: readonly (object | undefined)[]): readonly Workload[] {
+  return workloadsOf(of, steadyPace).map((workload, index) => {
+    const metadata = { ...workload.metadata, uid: workload.metadata.name, generation: 1 };
+    return { ...workload, metadata, status: statuses[index] } as Workload;
+  });
+}
+
+export function observed(service: StackService, fields: Partial<PlanInput> = {}): PlanInput {
+  const nothing = {
+    pods: [],
+    workloads: [],
+    services: [],
+    events: [],
+    sibling: () => undefined,
+    isPortTaken: () => false,
+  };
+  return { service, cluster: machines, nowMs, ...nothing, ...fields };
+}
