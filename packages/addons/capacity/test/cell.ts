@@ -1,4 +1,4 @@
-/** The controller on the in-memory API server, with one node. The test plays kubelet, metrics API and disruption budget. */
+/** The controller on the in-memory API server, with one node. It has only the rights of its role. The test plays kubelet, metrics API and disruption budget. */
 import {
   type Container,
   type CustomResourceDefinition,
@@ -14,11 +14,12 @@ import {
   pods,
   tooManyRequests,
 } from '@flotilla/api';
-import { type Transport, clientOver, createMemoryServer } from '@flotilla/api-client';
-import { createManualClock } from '@flotilla/base';
+import { type ResourceRef, type Transport, clientOver, createMemoryServer } from '@flotilla/api-client';
+import { createManualClock, silentLogger } from '@flotilla/base';
 import {
   type VerticalPodAutoscaler,
   autoscalerDefinition,
+  controllerRules,
   startCapacityController,
   verticalPodAutoscalers,
 } from '@flotilla/capacity';
@@ -33,6 +34,30 @@ async function autoscalerKinds() {
   return customKinds(definitionSource(definition, () => definition));
 }
 const kinds = await autoscalerKinds();
+
+/** The controller's rights, each as `VERB RESOURCE[.GROUP]`. */
+export const rights = controllerRules.flatMap(({ verbs, apiGroups = [], resources = [] }) =>
+  verbs.flatMap((verb) =>
+    resources.flatMap((resource) => apiGroups.map((group) => `${verb} ${resource}${group && `.${group}`}`)),
+  ),
+);
+
+/** Calls `before` with the right that each call needs, followed by ` (dry run)` for one. An error that it returns fails the call. */
+function observed(transport: Transport, before: (call: string) => Error | undefined): Transport {
+  const verbs = ['get', 'list', 'watch', 'create', 'update', 'patch', 'delete'] as const;
+  const methods = verbs.map((verb) => {
+    const method = (ref: ResourceRef, ...rest: readonly unknown[]): unknown => {
+      const { resource, subresource, group } = ref;
+      const { dryRun } = rest.at(-1) as { readonly dryRun?: boolean };
+      const error = before(
+        `${verb} ${resource}${subresource ? `/${subresource}` : ''}${group && `.${group}`}${dryRun ? ' (dry run)' : ''}`,
+      );
+      return error ? Promise.reject(error) : (transport[verb] as (...all: readonly unknown[]) => unknown)(ref, ...rest);
+    };
+    return [verb, method] as const;
+  });
+  return { ...transport, ...Object.fromEntries(methods) };
+}
 
 export async function startCell(t: Test) {
   const clock = createManualClock();
@@ -64,14 +89,25 @@ export async function startCell(t: Test) {
     patch: (ref, ...rest) => (locked.has(ref.name) ? Promise.reject(new Error('denied')) : real.patch(ref, ...rest)),
     update: async (ref, object, options) => (options.dryRun ? object : real.update(ref, object, options)),
   };
+  const calls: string[] = [];
+  /** A call → the error that it fails with. */
+  const faults = new Map<string, Error>();
+  const warnings: unknown[] = [];
+  const guarded = observed(transport, (call) => {
+    if (!call.includes(' leases.') && !rights.includes(call.replace(' (dry run)', '')))
+      t.fail(`the role lacks ${call}`);
+    calls.push(call);
+    return faults.get(call);
+  });
   const status = { allocatable: { cpu: '10', memory: '100Gi' } };
   await client.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'node' }, spec: {}, status });
   const start = () =>
     startCapacityController({
-      client: clientOver(transport, { fieldManager: 'test', fence: undefined }),
+      client: clientOver(guarded, { fieldManager: 'test', fence: undefined }),
       identity: 'test',
       leaseTtlSeconds: 1_000_000,
       clock,
+      logger: { ...silentLogger, warn: (...line) => void warnings.push(line) },
     });
   let controller = start();
   t.teardown(() => controller.close());
@@ -88,6 +124,9 @@ export async function startCell(t: Test) {
     usage,
     budget,
     locked,
+    calls,
+    faults,
+    warnings,
     pod,
     setStatus,
     minutes: (count: number) => clock.advance(count * 60_000),
