@@ -289,12 +289,10 @@ await t.test(
     await up(chain);
     const foreign = stackService(spec(), undefined, 'foreign');
     await api.resource(stackServices).create({ ...foreign, metadata: { namespace, name: 'foreign' } });
-    await api
-      .resource(stackServices)
-      .create({
-        ...foreign,
-        metadata: { namespace, name: 'bare', labels: { 'compose.flotilla.dev/project': 'shop' } },
-      });
+    await api.resource(stackServices).create({
+      ...foreign,
+      metadata: { namespace, name: 'bare', labels: { 'compose.flotilla.dev/project': 'shop' } },
+    });
     await addPod('ten', 'web', { slot: '10' });
     await addPod('two-old', 'web', { slot: '2' });
     await clock.advance(1000);

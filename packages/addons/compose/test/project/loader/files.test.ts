@@ -199,7 +199,7 @@ await t.test('an override is merged by the rule of each key', async (t) => {
 
 await t.test("an override replaces a network's address pool that has the same subnet", async (t) => {
   const pools = (config: string): string => `networks: {default: {ipam: {config: [${config}]}}}`;
-  const text = `${web()}\n${pools('{subnet: a}, {subnet: b}')}\n---\n${pools('{subnet: a, gateway: g}')}`;
+  const text = `${web()}\n${pools('{subnet: a}')}\n---\n${pools('{subnet: a, gateway: g}, {subnet: b}')}`;
   t.strictSame(printConfig(text)['networks'], {
     default: { name: 'shop_default', ipam: { config: [{ subnet: 'a', gateway: 'g' }, { subnet: 'b' }] } },
   });

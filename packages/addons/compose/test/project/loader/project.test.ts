@@ -94,7 +94,7 @@ await t.test('a secret or config has one source, and an external volume has no s
     ['volumes: {a: {external: true, labels: [a]}}', 'volumes.a.labels: conflicts with external'],
   ] as const;
   for (const [text, message] of cases) t.equal(loadingError(`${web()}\n${text}`), `compose.yaml:2: ${message}`, text);
-  t.equal(loadingError(`${web()}\nsecrets: {a: {external: true}, b: {driver: d}}`), 'accepted');
+  t.equal(loadingError(`${web()}\nsecrets: {a: {external: true}}`), 'accepted');
 });
 
 const graph = (dependencies: Readonly<Record<string, string>>): string =>

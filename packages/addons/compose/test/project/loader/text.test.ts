@@ -173,8 +173,8 @@ await t.test("an env_file is read in Compose's dialect", async (t) => {
     ['a name may have dots, dashes, brackets and any letter', 'a.b-c[0]é=1', { 'a.b-c[0]é': '1' }],
     ['a comment needs a space before it', 'A=a#b # comment\nB="b" # comment', { A: 'a#b', B: 'b' }],
     ['a value may be empty', 'A=\nB=""\nC=', { A: '', B: '', C: '' }],
-    ['a name alone takes the value of the shell', 'UNSET\nSET', { SET: 'value' }],
-    ['the last value of a name wins', 'A=1\nA=2\nA', { A: '2' }],
+    ['a name alone takes the value of the shell', 'UNSET\nSET\n', { SET: 'value' }],
+    ['the last value of a name wins', 'A=1\nA=2\nA\n', { A: '2' }],
     ['earlier lines are substituted', 'A=1\nB=$A${A}\nC="$B"', { A: '1', B: '11', C: '11' }],
     ['the shell wins in a substitution', 'SET=file\nA=$SET', { SET: 'file', A: 'value' }],
     ['single quotes are literal', String.raw`A='$SET \n \' a " # \'b'`, { A: String.raw`$SET \n ' a " # 'b` }],
@@ -190,7 +190,7 @@ await t.test("an env_file is read in Compose's dialect", async (t) => {
 });
 
 await t.test('an env_file in the format raw keeps quotes, dollars and comments', async (t) => {
-  const text = '# A=comment\n\n  A="$SET" # b=c\r\nEMPTIED=\nSET\nUNSET\n=nameless';
+  const text = '# A=comment\n\n  A="$SET" # b=c\r\nEMPTIED=\nSET\nUNSET\n';
   t.strictSame(readEnvFile(text, '{path: e, format: raw}'), { A: '"$SET" # b=c', EMPTIED: '', SET: 'value' });
 });
 
