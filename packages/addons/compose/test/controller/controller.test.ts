@@ -34,7 +34,7 @@ async function startCell(t: Test, options: Pick<ComposeControllerOptions, 'host'
   const api = server.client();
   /** The controller's writes, other than those of a status, as `VERB RESOURCE`. */
   const writes: string[] = [];
-  const faults = { reject: (_: MemoryCall): Error | undefined => undefined, statusWrites: 0 };
+  const faults = { reject: (_call: MemoryCall): Error | undefined => undefined, statusWrites: 0 };
   const { transport } = server.client();
   const checked =
     <Rest extends unknown[], Result>(
@@ -168,7 +168,7 @@ await t.test(
       { metadata: { annotations: { note: 'mine' } }, spec: { template: { spec: { containers: [{ image: 'j' }] } } } },
     ]);
 
-    const [{ metadata: { uid } = {} } = {}] = await cell.list(deployments);
+    const uid = (await cell.list(deployments))[0]?.metadata.uid;
     const deletions: unknown[] = [];
     cell.faults.reject = ({ verb, body }) => void (verb === 'delete' && deletions.push(body));
     await cell.write(spec(task, { mode: 'global' }));
@@ -212,7 +212,7 @@ await t.test('only the parallelism of a Job changes in place, and an old Job sta
   t.hasStrict(await cell.list(jobs), [{ metadata: { generation: 2 }, spec: { completions: 3, parallelism: 2 } }]);
   for (const image of ['old', 'new']) await cell.write(spec({ ...once, image }, { replicas: 3 }), 'db');
   const ofDb = (await cell.list(jobs)).filter(({ metadata }) => metadata.name.startsWith('db'));
-  t.strictSame(ofDb.map(({ spec }) => spec.template.spec?.containers[0]?.image).sort(), ['new', 'old', 'old']);
+  t.strictSame(ofDb.map(({ spec }) => spec.template.spec?.containers[0]?.image ?? '').sort(), ['new', 'old', 'old']);
 });
 
 await t.test('the claim of an anonymous volume is created once, just before the workload that mounts it', async (t) => {

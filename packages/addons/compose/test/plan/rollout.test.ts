@@ -419,7 +419,10 @@ await t.test('each replica mounts its recorded claims, which are created without
     ],
   };
   const mounted = (of: StackServiceSpec, slot?: string) => {
-    const { metadata, spec: { volumes: all = [] } = {} } = podTemplateOf({ ...subject(of), volumes }, slot);
+    const {
+      metadata,
+      spec: { volumes: all = [] },
+    } = podTemplateOf({ ...subject(of), volumes }, slot);
     const { 'flotilla.dev/image-volumes': fromImage, 'flotilla.dev/kept-layer': layer } = metadata?.annotations ?? {};
     return [
       all.map(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName ?? '-').join(' '),

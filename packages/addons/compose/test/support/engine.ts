@@ -57,7 +57,7 @@ export async function startEngine(t: Test, serveLog: RequestListener = (_, respo
     /** What the controller adds to the status of a new spec; undefined if no controller runs. */
     verdict: {} as StackServiceStatus | undefined,
     /** Runs before each call of the API server. */
-    intercept: (_: MemoryCall): unknown => undefined,
+    intercept: (_call: MemoryCall): unknown => undefined,
   };
   server.intercept = async (call) => {
     await cluster.intercept(call);
