@@ -21,7 +21,7 @@ const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS', 'NODE_COMPILE_CACHE'].flat
 
 /** The costliest tests of whole clusters. A young cluster needs a quarter less CPU time on Node 24 than on Node 20, which lacks Maglev. */
 const costlyClusters = [
-  /^test\/(chaos\/cluster|swap)\//,
+  /^test\/swap\//,
   /^test\/e2e\/(compose|machines|workloads)\//,
   /^test\/e2e\/(process-cluster|sandbox-cluster|networking\/dual-stack|multicluster\/fleet)\./,
   /^test\/e2e\/failover\/(chaos|apiserver-killed|leaders-killed)\./,

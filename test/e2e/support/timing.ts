@@ -16,5 +16,5 @@ export function checkMedianTime(
 ): void {
   const report = `${what} took ${timesMs.map(Math.round).join(', ')} ms`;
   t.comment(report);
-  t.ok(median(timesMs) < limitMs, `${what} takes less than ${limitMs} ms at the median`, fullSizeOnly);
+  t.ok(median(timesMs) < limitMs, `${what} takes less than ${limitMs} ms at the median`, { ...fullSizeOnly });
 }
