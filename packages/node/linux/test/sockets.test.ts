@@ -38,6 +38,9 @@ t.test('so is one whose path is too long for the kernel, and no descriptor stays
   const directory = join(createDirectory(t, { [`${longName}/`]: '' }), longName);
   const before = readdirSync('/proc/self/fd').length;
   await checkPrivateSocket(t, directory);
+  const close = await listenPrivately(join(directory, 'other.sock'), () => undefined);
+  t.match(sh('cat /proc/net/unix'), /\/proc\/self\/fd\/\d+\/other.sock/, 'it needs no writable /tmp');
+  close();
   await until(() => readdirSync('/proc/self/fd').length <= before);
 });
 

@@ -170,10 +170,23 @@ t.test(
     t.strictSame(
       readArguments().filter((argument) => !argument.startsWith('--pid=')),
       [
-        ...['--foreground', '--quiet', '--ipv4-only', '--no-dhcp', '--no-map-gw', '--runas=0'],
-        ...['--tcp-ports=none', '--udp-ports=none', '--tcp-ns=none', '--udp-ns=none'],
-        ...['--ns-ifname=egress', '--address=169.254.243.100', '--netmask=24', '--gateway=169.254.243.2'],
-        ...['--no-netns-quit', '--netns-only', '--netns=/proc/self/fd/0'],
+        '--foreground',
+        '--quiet',
+        '--ipv4-only',
+        '--no-dhcp',
+        '--no-map-gw',
+        '--runas=0',
+        '--tcp-ports=none',
+        '--udp-ports=none',
+        '--tcp-ns=none',
+        '--udp-ns=none',
+        '--ns-ifname=egress',
+        '--address=169.254.243.100',
+        '--netmask=24',
+        '--gateway=169.254.243.2',
+        '--no-netns-quit',
+        '--netns-only',
+        '--netns=/proc/self/fd/0',
       ],
     );
     const gateway = { ...bench.gateway, dial: () => Promise.reject(new Error('timed out')) };

@@ -206,7 +206,10 @@ FROM absent`;
   const exported = [`writing image ${built.id}`, ...built.names.map((name) => `naming to ${name}`)];
   t.strictSame(built.output.split('\n'), [
     ...steps.flatMap((title, index) => [`#${index + 1} ${title}`, `#${index + 1} DONE 0.0s`, '']),
-    ...['#6 exporting to image', ...exported.map((line) => `#6 0.000 ${line}`), '#6 DONE 0.0s', ''],
+    '#6 exporting to image',
+    ...exported.map((line) => `#6 0.000 ${line}`),
+    '#6 DONE 0.0s',
+    '',
   ]);
   const { image, stored } = library.find('a') ?? {};
   const sizes = [stored?.manifest.config, ...(stored?.manifest.layers ?? [])].map((blob) => blob?.size ?? 0);

@@ -196,7 +196,7 @@ t.test('a step that cannot run, or fails, is explained', options, async (t) => {
   for (const [line, reason] of Object.entries(cases))
     t.equal(await explainFailure(run(`WORKDIR /etc\n${line}`, { onRun: () => 3 }), line), reason);
   const bug = new TypeError('a bug');
-  t.equal(await run('RUN a', { onRun: () => Promise.reject(bug) }).catch((error: unknown) => error), bug);
+  await t.rejects(run('RUN a', { onRun: () => Promise.reject(bug) }), { name: 'TypeError', message: /^a bug$/ });
   await t.rejects(run('RUN a', { onRun: () => void readFileSync('/absent') }), {
     code: 'BUILD_FAILED',
     message: /RUN a: ENOENT/,

@@ -164,15 +164,13 @@ t.test("an image's config is read leniently, and its durations are rounded up to
     Healthcheck,
   };
   t.strictSame(parseConfig(full), {
-    ...{
-      entrypoint: ['e'],
-      command: ['c'],
-      environment: ['A=1'],
-      user: 'u',
-      workingDirectory: '/w',
-      volumes: ['/v'],
-      stopSignal: '3',
-    },
+    entrypoint: ['e'],
+    command: ['c'],
+    environment: ['A=1'],
+    user: 'u',
+    workingDirectory: '/w',
+    volumes: ['/v'],
+    stopSignal: '3',
     healthcheck: { test: ['CMD', 'x'], intervalSeconds: 2, timeoutSeconds: 1e6, startPeriodSeconds: 5, retries: 3 },
     diffIds: [],
   });

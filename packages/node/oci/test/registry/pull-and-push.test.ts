@@ -444,7 +444,7 @@ t.test('HTTPS goes through a tunnel of the proxy, and a host that timed out is n
   const get = (url: string, check?: () => Promise<never>) =>
     transport.send({ url: new URL(url), method: 'GET', headers: {}, allowsLoopback: false, check, signal });
   t.strictSame(await buffer((await get('https://r.invalid/1')).body), image.manifest);
-  t.equal((registry.requests[0]?.socket as { servername?: string }).servername, 'r.invalid');
+  t.equal((registry.requests[0]?.socket as { servername?: string } | undefined)?.servername, 'r.invalid');
   t.equal(await describeFailure(get('https://other.invalid')), 'PROXY_REFUSED: the proxy responded with 407 Login');
 
   let attempts = 0;
