@@ -68,8 +68,8 @@ function isolation(source: string): readonly string[] {
     const script = 'PATH=$PATH:/usr/sbin ip link set lo up; mount --mkdir -t tmpfs none /var/lib/cni; exec "$@"';
     return ['unshare', '--net', '--mount', 'sh', '-ec', script, 'sh'];
   }
-  // Root's image store is the machine's, and loaded images stay in it for ever.
-  if (text.includes('keepsRoot: true') && text.includes('loadImages(')) {
+  // Root's image store is the machine's, and loaded or pulled images stay in it.
+  if (text.includes('keepsRoot: true') && /loadImages\(|pushAttackerImage\(/.test(text)) {
     const script = 'own=$(mktemp -d); trap \'rm -rf "$own"\' EXIT; mount --mkdir --bind "$own" /var/lib/flotilla; "$@"';
     return ['unshare', '--mount', 'sh', '-ec', script, 'sh'];
   }
