@@ -27,18 +27,14 @@ t.test('whatever befalls the members, clients see one history, and lose nothing'
 const missing = namespacesMissing();
 const skip = missing ?? false;
 
-t.test(
-  'so also in network namespaces, with TLS between members and cables that are pulled',
-  { skip: fullSizeOnly.skip || skip },
-  async (t) => {
-    const round = startNamespaceRound({ seed, members: 3, seconds: sized({ small: 6, full: 20 }) });
-    if (!(await round.begun).hasNetem) t.comment('no netem in this kernel: lines are narrow instead of slow');
-    const told = { report: await round.done, inNamespaces: true };
-    t.comment(roundLine(told));
-    t.strictSame(failureLines(told), []);
-    t.ok(told.report.operations > 0 && told.report.events > 0);
-  },
-);
+t.test('so also in network namespaces, with TLS between members and cables that are pulled', { skip }, async (t) => {
+  const round = startNamespaceRound({ seed, members: 3, seconds: sized({ small: 6, full: 20 }) });
+  if (!(await round.begun).hasNetem) t.comment('no netem in this kernel: lines are narrow instead of slow');
+  const told = { report: await round.done, inNamespaces: true };
+  t.comment(roundLine(told));
+  t.strictSame(failureLines(told), []);
+  t.ok(told.report.operations > 0 && told.report.events > 0);
+});
 
 t.test('a round in namespaces that is killed leaves none behind', { skip: fullSizeOnly.skip || skip }, async (t) => {
   const round = startNamespaceRound({ seed, members: 3, seconds: 20 });

@@ -36,7 +36,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'build/run.long.test.ts': ['apt-get installs a package', 'as a user who is lent others'],
       'test/chaos/chaos.long.test.ts': [
-        'so also in network namespaces, with TLS between members and cables that are pulled',
         'a round in namespaces that is killed leaves none behind',
         'a deployment is rolled while whoever leads is killed',
       ],
@@ -86,7 +85,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'e2e/lifecycle/user-service.long.test.ts': ['its service follows a move and a migration, and is removed with it'],
       'e2e/machines/backups.long.test.ts': [
-        'a node that does not answer fails its own claims, which keep their backups',
         'exactly one server takes the backup after the loss of the one that set it up',
       ],
       'e2e/machines/cluster.test.ts': [

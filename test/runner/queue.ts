@@ -41,7 +41,9 @@ export function nextJob<J extends Job>(
   { running, idleCores, cores, maxJobs }: Limits & { readonly running: readonly Job[]; readonly idleCores: number },
 ): J | undefined {
   if (running.length >= maxJobs || (cores <= 2 && running.some(needsTwoCores))) return undefined;
-  const admitsSensitive = running.filter(isTimingSensitive).length < cores;
+  // Once no lighter file is left to fill the gaps, one more of these may use a core that idles.
+  const extra = waiting.every(isTimingSensitive) && idleCores >= minIdleCores ? 1 : 0;
+  const admitsSensitive = running.filter(isTimingSensitive).length < cores + extra;
   const job = waiting.find((job) => admitsSensitive || !isTimingSensitive(job));
   if (job === undefined) return undefined;
   const load = [...running, job].reduce((sum, job) => sum + cpuShare(job), 0);

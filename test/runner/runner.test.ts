@@ -42,6 +42,9 @@ t.test('a file starts if its CPU share fits or the machine idles', async (t) => 
   t.equal(nextJob([busy], { ...machine, running: [busy, busy], idleCores: 1 }), busy);
   t.equal(nextJob([sleepy], { ...machine, running: [sleepy, sleepy, sleepy, sleepy], idleCores: 2 }), undefined);
   t.equal(nextJob([cluster, busy], { ...machine, running: [cluster, cluster] }), busy, 'one cluster per core');
+  const idling = { ...machine, idleCores: 1 };
+  t.equal(nextJob([cluster], { ...idling, running: [cluster, cluster] }), cluster, 'one more if nothing else is left');
+  t.equal(nextJob([cluster], { ...idling, running: [cluster, cluster, cluster] }), undefined);
 });
 
 t.test('the chaos test of five machines starts first, and has a machine of two cores to itself', async (t) => {

@@ -29,15 +29,20 @@ const costlyClusters = [
   /^test\/e2e\/security\/(hostile-pods|tenants)\./,
 ];
 
-/** The tests of these packages mostly compute, and Node 24 does that faster. Most others run on the installed Node, with these packages inside. */
+/** These tests mostly compute, and Node 24 does that faster. */
+const computingFolders = [
+  /^packages\/state-store\/(brain|raft|simulator|store)\//,
+  /^packages\/control-plane\/(api|apiserver|cel|controllers|dashboard|scheduler)\//,
+  /^packages\/addons\//,
+  /^test\/(corruption|conformance\/etcd)\//,
+];
+
+/** All other tests run on the installed Node, with the same packages inside. */
 function nodeFor(source: string): string {
-  const computes = /^packages\/[\w-]+\/(api|apiserver|brain|cel|controllers|raft|scheduler|simulator|store)\//.test(
-    source,
-  );
   const node24 = join(root, '.node/24/bin/node');
   // Its patterns take three times as long there.
   const isSlower = source.includes('hostile-custom-objects');
-  const isFaster = (computes && !isSlower) || costlyClusters.some((pattern) => pattern.test(source));
+  const isFaster = !isSlower && [...computingFolders, ...costlyClusters].some((pattern) => pattern.test(source));
   return isFaster && existsSync(node24) ? node24 : process.execPath;
 }
 

@@ -184,22 +184,18 @@ async function testBackups(t: Test): Promise<void> {
       );
   });
 
-  await t.test(
-    'a node that does not answer fails its own claims, which keep their backups',
-    fullSizeOnly,
-    async (t) => {
-      const heal = await w.pause();
-      t.match(await a.flotilla('backup', 'now'), {
-        code: 1,
-        stderr: /claim default\/hooked was not backed up: .*can't be reached/,
-      });
-      await heal();
-      const all = await listBackups(a);
-      const runsOf = (subject: string) => all.filter(({ kind, name = kind }) => name === subject).map(({ run }) => run);
-      t.same({ store: runsOf('cluster'), claim: runsOf('hooked') }, { store: [4, 5], claim: [3, 4] });
-      await eventually('the node is Ready', async () => isReady(await api.resource(nodes).get({ name: 'w' })));
-    },
-  );
+  await t.test('a node that does not answer fails its own claims, which keep their backups', async (t) => {
+    const heal = await w.pause();
+    t.match(await a.flotilla('backup', 'now'), {
+      code: 1,
+      stderr: /claim default\/hooked was not backed up: .*can't be reached/,
+    });
+    await heal();
+    const all = await listBackups(a);
+    const runsOf = (subject: string) => all.filter(({ kind, name = kind }) => name === subject).map(({ run }) => run);
+    t.same({ store: runsOf('cluster'), claim: runsOf('hooked') }, { store: [4, 5], claim: [3, 4] });
+    await eventually('the node is Ready', async () => isReady(await api.resource(nodes).get({ name: 'w' })));
+  });
 
   await t.test(
     'a claim is restored only when asked, also from an older backup and after it was created again',
