@@ -281,6 +281,7 @@ t.test('a client is held for 5 s while every backend refuses', async (t) => {
   t.strictSame([attempts(), clock.pending], [2, 0], 'nothing is tried for a client that has left');
 
   const held = await connectTo(t, forwarder.port);
+  held.write('first flight');
   await until(() => clock.pending === 1);
   await clock.advance(4999);
   t.equal(clock.pending, 1);

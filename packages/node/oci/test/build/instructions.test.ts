@@ -102,6 +102,7 @@ t.test('an instruction that makes no sense is explained', async (t) => {
     'ADD http://[ /': 'invalid URL: http://[',
     'ADD --checksum=sha256:0 file /': '--checksum needs a URL as the source',
     'COPY a/git@b /': '"a/git@b" not found in the build context, or excluded by .dockerignore',
+    'COPY a/http://b /': '"a/http://b" not found in the build context, or excluded by .dockerignore',
     'COPY etc /': 'cannot replace the directory /usr with a file',
     'COPY --from=absent a /': 'absent was removed meanwhile',
   };
