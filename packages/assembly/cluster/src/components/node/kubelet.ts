@@ -143,6 +143,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
   // Pods that die with this process anyway are stopped gracefully first.
   const stopPodsOnClose = flags['stop-pods-on-exit'] || (flags.runtime === 'sandbox' && flags['end-pods-when-killed']);
   const shutdownMs = settings.shutdownPeriods.reduce((sum, { graceSeconds }) => sum + graceSeconds * 1_000, 0);
+  const nodeResolver = await followResolver(flags['resolv-conf']);
   const runtime = await openRuntime(choice);
   const report =
     network.routes && startNetworkReport({ client, nodeName, annotation: networkReport.kubelet, clock, logger });
@@ -163,7 +164,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     dns: {
       clusterDns: flags['cluster-dns'],
       clusterDomain: flags['cluster-domain'],
-      node: await followResolver(flags['resolv-conf']),
+      node: nodeResolver,
     },
     server: {
       host: flags.address,
