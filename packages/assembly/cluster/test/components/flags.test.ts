@@ -1,0 +1,277 @@
+/** What the daemons make of their flags and config files, before they connect to anything. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { silentLogger } from '@flotilla/base';
+import { Metrics } from '@flotilla/base/metrics';
+import { createDirectory, describeFailure, onLinux, override } from '@flotilla/linux/test/support/bench';
+import t from 'tap';
+import { leaseSecondsOf, transportNamed } from '../../dist/components/api-client.js';
+import { flagsOfConfigFile } from '../../dist/components/control-plane/brain-config-file.js';
+import { brain } from '../../dist/components/control-plane/brain.js';
+import { readKubeletConfig } from '../../dist/components/node/kubelet-config-file.js';
+import { openRuntime, reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
+import { chooseRuntime, kubelet } from '../../dist/components/node/kubelet.js';
+import { type Daemon, daemonOptions, startComponent } from '../../dist/manager/component.js';
+import { loadComponent } from '../../dist/plan/catalog.js';
+import { standardComponents } from '../../dist/plan/standard-components.js';
+import { componentContext } from '../support/bench.ts';
+
+const catalog = { entries: Object.values(standardComponents) };
+const words = (line: string): string[] => line.split(' ').filter(Boolean);
+
+void t.test('each flag of each daemon has a help text, and a placeholder if it takes a value', async (t) => {
+  for (const { kind } of catalog.entries.filter(({ summary }) => summary)) {
+    const flags = Object.entries(((await loadComponent(catalog, kind)) as Daemon).flags) as [
+      string,
+      { kind: string; help: string; placeholder?: string },
+    ][];
+    t.strictSame(
+      flags
+        .filter(
+          ([, flag]) =>
+            flag.help === '' ||
+            flag.placeholder === '' ||
+            !['string', 'boolean', 'integer', 'list'].includes(flag.kind) ||
+            flag.help === undefined,
+        )
+        .map(([name]) => name),
+      [],
+      kind,
+    );
+  }
+  t.hasStrict(daemonOptions((await loadComponent(catalog, 'scheduler')) as Daemon, { argv: [] }, {}), {
+    'api-transport': 'auto',
+    'grpc-engine': 'grpc-js',
+    'log-level': 'info',
+    'leader-elect-sole-replica': false,
+    'requestheader-username-headers': ['X-Remote-User'],
+    'requestheader-group-headers': ['X-Remote-Group'],
+    'requestheader-extra-headers-prefix': ['X-Remote-Extra-'],
+  });
+  t.strictSame(['grpc', 'rest', 'auto'].map(transportNamed), ['grpc', 'rest', 'auto']);
+  t.strictSame(
+    ['2500ms', undefined].map((value) => leaseSecondsOf({ 'leader-elect-lease-duration': value })),
+    [3, undefined],
+  );
+});
+
+void t.test('a daemon says which flag is wrong', async (t) => {
+  const noKubeconfig = '--kubeconfig is required: it has the API server and the credentials';
+  const required = 'is required: the kubelet serves HTTPS, to known clients only';
+  for (const [line, problem] of [
+    ['scheduler --api-transport=soap', '"soap" is not one of auto, grpc, rest'],
+    ['scheduler --grpc-engine=c', '"c" is neither grpc-js nor builtin'],
+    ['scheduler --leader-elect-lease-duration=1999ms', '"1999ms" is not a duration of at least 2s, like 15s'],
+    [
+      'scheduler --leader-elect-lease-duration=2s --grpc-engine=grpc-js --api-transport=rest --health-address=host:80 --log-level=warn',
+      noKubeconfig,
+    ],
+    ['dns --health-address=host:80x', '"host:80x" is not an address like 127.0.0.1:10257'],
+    ['dns --log-level=loud', '"loud" is not one of debug, info'],
+    ['nodes', '--simulate N is required: how many nodes'],
+    ['controllers --root-ca-file=/none', '--root-ca-file: ENOENT'],
+    [
+      'controllers --cluster-signing-key-file=/dev/null',
+      '--cluster-signing-cert-file and --cluster-signing-key-file must be set together',
+    ],
+    [
+      'controllers --cluster-signing-kubelet-serving-cert-file=/dev/null',
+      '--cluster-signing-kubelet-serving-cert-file and --cluster-signing-kubelet-serving-key-file must be set together',
+    ],
+    ['kubelet --node-labels=a=b,c,d', '--node-labels: c, d is not of the form key=value'],
+    ['kubelet --kube-reserved=x', 'kube-reserved'],
+    ['kubelet --system-reserved=x', 'system-reserved'],
+    [
+      'kubelet',
+      `INVALID_OPTIONS: --tls-cert-file ${required}\n--tls-private-key-file ${required}\n--client-ca-file ${required}`,
+    ],
+    ['kubelet --rotate-server-certificates --client-ca-file=/none', 'INVALID_OPTIONS: --client-ca-file: ENOENT'],
+    [
+      'kubelet --rotate-server-certificates --tls-cert-file=/dev/null',
+      `INVALID_OPTIONS: --tls-private-key-file ${required}`,
+    ],
+    [
+      'kubelet --rotate-server-certificates --tls-private-key-file=/dev/null',
+      `INVALID_OPTIONS: --tls-cert-file ${required}`,
+    ],
+  ] as const) {
+    const [kind = '', ...argv] = words(line);
+    const failure = await describeFailure(
+      startComponent(await loadComponent(catalog, kind), { argv }, componentContext()),
+    );
+    t.ok(failure.startsWith('INVALID_OPTIONS: ') && failure.includes(problem), line, { failure });
+  }
+});
+
+void t.test(
+  "the kubelet's flags choose its runtime's addresses, and the paths that pods must not see",
+  onLinux,
+  async (t) => {
+    override(t, process.env, 'XDG_STATE_HOME', '/xdg');
+    const machine = createDirectory(t, { 'machine.json': '' });
+    const facts = {
+      nodeName: 'n',
+      network: { usesMachine: false, cni: undefined },
+      metrics: new Metrics(),
+      logger: silentLogger,
+      allocated: undefined,
+    };
+    const choose = (line: string, more: object = {}) =>
+      chooseRuntime(daemonOptions(kubelet, { argv: words(`--root-dir=/root ${line}`) }, {}), { ...facts, ...more });
+    const dualStack = '--node-ip=10.0.0.5,fd00::5 --pod-cidr=10.1.0.0/24,fd01::/64';
+    for (const [line, expected] of [
+      [
+        '',
+        {
+          name: 'process',
+          clusterId: 'default',
+          podCidr: undefined,
+          ipv6: undefined,
+          podMaxPids: 4096,
+          leavesService: true,
+          endsWhenKilled: false,
+        },
+      ],
+      [
+        '--runtime=sandbox --pod-max-pids=1 --cluster-id=c --stop-pods-on-exit',
+        { podCidr: '10.244.0.0/24', podMaxPids: 1, clusterId: 'c', leavesService: false },
+      ],
+      [
+        '--end-pods-when-killed --pod-max-pids=0 --image-dir=/i --registry-proxy=/p --sandbox-namespaces=7',
+        {
+          leavesService: false,
+          endsWhenKilled: true,
+          podMaxPids: Infinity,
+          imageDirectory: '/i',
+          registryProxy: '/p',
+          namespacesPid: 7,
+        },
+      ],
+      [
+        dualStack,
+        { nodeAddress: '10.0.0.5', podCidr: '10.1.0.0/24', ipv6: { nodeAddress: 'fd00::5', podCidr: 'fd01::/64' } },
+      ],
+    ] as const)
+      t.hasStrict(choose(line), expected, line);
+    t.equal(choose('--pod-cidr=auto', { allocated: '10.2.0.0/24' }).podCidr, '10.2.0.0/24');
+    t.equal(choose('--runtime=sandbox', { network: { cni: {} } }).podCidr, undefined);
+    t.strictSame(
+      choose('--kubeconfig=/k --bootstrap-kubeconfig=/b --cert-dir=/c --tls-private-key-file=/t').privatePaths,
+      ['/root', '/k', '/b', '/c', '/t'],
+    );
+    t.strictSame(choose('--cluster-state-dir=/base/c').privatePaths, [
+      '/root',
+      '/base/c',
+      '/base',
+      '/base/c',
+      '/xdg/flotilla/projects',
+    ]);
+    t.strictSame([choose('').statePaths, choose(`--cluster-state-dir=${machine}`).statePaths], [[], []]);
+    for (const line of [
+      '--node-ip=10.0.0.5,fd00::5',
+      '--pod-cidr=10.1.0.0/24,fd01::/64',
+      dualStack.replace('fd00::5', '10.0.0.6'),
+      dualStack.replace('fd01::/64', '10.2.0.0/24'),
+    ])
+      t.equal(
+        await describeFailure(() => choose(line)),
+        'INVALID_OPTIONS: a dual-stack node needs --node-ip and --pod-cidr each of IPv4 and then of IPv6, with a comma between them',
+      );
+    t.equal(
+      await describeFailure(openRuntime(choose(dualStack))),
+      'INVALID_OPTIONS: --pod-cidr: pods of the process runtime have only IPv4 addresses',
+    );
+    t.equal(await reopenRuntime(machine, silentLogger), undefined);
+  },
+);
+
+/** Turns `a.b` into nested mappings. */
+const nested = (path: string, value: unknown): unknown =>
+  path.split('.').reduceRight((inner, key) => ({ [key]: inner }), value);
+
+void t.test('each supported field of a KubeletConfiguration sets the flag that Kubernetes has for it', async (t) => {
+  const directory = createDirectory(t);
+  const file = join(directory, 'config');
+  const read = (field: string, value: unknown) => {
+    writeFileSync(
+      file,
+      JSON.stringify({
+        apiVersion: 'kubelet.config.k8s.io/v1beta1',
+        kind: 'KubeletConfiguration',
+        ...(nested(field, value) as object),
+      }),
+    );
+    const { flags, unsupported } = readKubeletConfig(file);
+    return [...flags.slice(3), ...unsupported].join().replace(directory, '.');
+  };
+  const pairs = `address:address authentication.anonymous.enabled:anonymous-auth authorization.mode:authorization-mode clusterDNS:cluster-dns clusterDomain:cluster-domain
+    containerRuntimeEndpoint:container-runtime-endpoint evictionMaxPodGracePeriod:eviction-max-pod-grace-period evictionMinimumReclaim:eviction-minimum-reclaim
+    evictionPressureTransitionPeriod:eviction-pressure-transition-period evictionSoftGracePeriod:eviction-soft-grace-period healthzBindAddress:healthz-bind-address healthzPort:healthz-port
+    imageGCHighThresholdPercent:image-gc-high-threshold imageGCLowThresholdPercent:image-gc-low-threshold imageMaximumGCAge:maximum-image-ttl-duration imageMinimumGCAge:minimum-image-ttl-duration
+    kubeReserved:kube-reserved maxPods:max-pods nodeLeaseDurationSeconds:node-lease-duration-seconds podCIDR:pod-cidr podPidsLimit:pod-max-pids port:port rotateCertificates:rotate-certificates
+    seccompDefault:seccomp-default serverTLSBootstrap:rotate-server-certificates shutdownGracePeriod:shutdown-grace-period shutdownGracePeriodCriticalPods:shutdown-grace-period-critical-pods systemReserved:system-reserved`;
+  for (const [field = '', flag] of pairs.split(/\s+/).map((pair) => pair.split(':')))
+    t.equal(read(field, 'x'), `--${flag}=x`);
+  for (const [field, value, result] of [
+    ['authentication.x509.clientCAFile', 'x', '--client-ca-file=./x'],
+    ['resolvConf', 'x', '--resolv-conf=./x'],
+    ['resolvConf', '', '--resolv-conf='],
+    ['staticPodPath', 'x', '--pod-manifest-path=./x'],
+    ['tlsCertFile', '/x', '--tls-cert-file=/x'],
+    ['tlsPrivateKeyFile', 'x', '--tls-private-key-file=./x'],
+    ['evictionHard', { a: 1, b: 2 }, '--eviction-hard=a<1,b<2'],
+    ['evictionSoft', { a: 1 }, '--eviction-soft=a<1'],
+    ['kubeReserved', { cpu: 1 }, '--kube-reserved=cpu=1'],
+    ['port', null, ''],
+    ['shutdownGracePeriod', '0s', ''],
+    ['other', 0, ''],
+    ['other', '0', ''],
+    ['other', '', ''],
+    ['other.inner', 1, 'other.inner'],
+    ['authentication.webhook.enabled', true, ''],
+    ['authentication.webhook.enabled', false, 'authentication.webhook.enabled'],
+  ] as const)
+    t.equal(read(field, value), result, field);
+  t.strictSame(readKubeletConfig(file).flags, ['--address=0.0.0.0', '--healthz-port=10248', '--runtime=containerd']);
+  for (const field of ['kind', 'apiVersion'])
+    t.equal(
+      await describeFailure(() => read(field, 'x')),
+      `CONFIG_INVALID: --config ${file} is not a KubeletConfiguration of kubelet.config.k8s.io/v1beta1`,
+    );
+  t.match(await describeFailure(() => readKubeletConfig('/none')), 'CONFIG_UNREADABLE: --config /none: ENOENT');
+});
+
+void t.test("each key in the sections of etcd's config file sets its flag, and retired keys are ignored", async (t) => {
+  const file = join(createDirectory(t), 'config');
+  const read = (path: string) => {
+    writeFileSync(file, JSON.stringify(nested(path, 'x')));
+    return flagsOfConfigFile(file, brain.flags).join();
+  };
+  const tls = 'cert-file key-file client-cert-auth trusted-ca-file auto-tls';
+  for (const [section, prefix, keys] of [
+    ['client-transport-security', '', tls],
+    ['client-transport-security', 'client-cert-', 'allowed-hostname'],
+    ['peer-transport-security', 'peer-', `${tls} client-cert-file client-key-file skip-client-san-verification`],
+    ['peer-transport-security', 'peer-cert-', 'allowed-cn allowed-hostname'],
+    ['discovery-config', 'discovery-', 'token'],
+    [
+      'discovery-config.client',
+      'discovery-',
+      'endpoints dial-timeout request-timeout keepalive-time keepalive-timeout',
+    ],
+    ['discovery-config.client.secure', 'discovery-', 'cert key cacert insecure-transport insecure-skip-tls-verify'],
+    ['discovery-config.client.auth', 'discovery-', 'password'],
+  ] as const)
+    for (const key of words(keys)) t.equal(read(`${section}.${key}`), `--${prefix}${key}=x`);
+  t.equal(read('discovery-config.client.auth.username'), '--discovery-user=x');
+  for (const key of words(
+    'discovery discovery-fallback discovery-proxy enable-v2 proxy proxy-dial-timeout proxy-failure-wait proxy-read-timeout proxy-refresh-interval proxy-write-timeout',
+  ))
+    t.equal(read(key), '');
+  t.match(
+    await describeFailure(
+      startComponent(brain, { argv: [] }, componentContext(undefined, { env: { ETCD_CONFIG_FILE: '/none' } })),
+    ),
+    "CONFIG_UNREADABLE: can't read the configuration /none: ENOENT",
+  );
+});

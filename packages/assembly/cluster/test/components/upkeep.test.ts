@@ -1,0 +1,189 @@
+/** The components that keep objects, annotations and logs in order. */
+import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { addonSettings, configMaps, nodes } from '@flotilla/api';
+import { createMemoryServer } from '@flotilla/api-client';
+import { createManualClock } from '@flotilla/base';
+import { createDirectory, createRecordingLogger, until } from '@flotilla/linux/test/support/bench';
+import t from 'tap';
+import { addonWatch, isAddonOff } from '../../dist/components/addon-watch.js';
+import { logRotation } from '../../dist/components/log-rotation.js';
+import { networkReport, startNetworkReport } from '../../dist/components/node/network-report.js';
+import { addonRights } from '../../dist/objects/addon-rights.js';
+import { defaultStorageClass, ensure, groupSubject, keepObjects, keepReconciled } from '../../dist/objects/index.js';
+import { defaultIngressClass } from '../../dist/objects/ingress-class.js';
+import { apiError, componentContext, createReadyNode, mergePatch } from '../support/bench.ts';
+
+const metadata = { namespace: 'default', name: 'own' };
+
+void t.test(
+  'an object is written only if it lacks a wanted field, and recreated only for an immutable one',
+  async (t) => {
+    const server = createMemoryServer();
+    const [api, verbs] = [server.client(), [] as string[]];
+    server.intercept = ({ verb }) => void verbs.push(verb);
+    for (const [finalizers, more, expected] of [
+      [['a/a', 'a/b'], { isEditable: true }, 'get patch'],
+      [['a/a', 'a/b'], {}, 'get'],
+      [['a/a', 'a/c'], { isEditable: true }, 'get'],
+      [['a/a', 'a/c'], {}, 'get patch'],
+      [['a/a'], {}, 'get patch'],
+      [[], {}, 'get patch'],
+    ] as const) {
+      await ensure(api, { type: configMaps, object: { metadata: { ...metadata, finalizers } }, ...more });
+      t.equal(verbs.splice(0).join(' '), expected);
+    }
+    const replace = (value: string) =>
+      ensure(api, { type: configMaps, object: { metadata, data: { value } }, immutable: { data: { value } } });
+    await replace('1');
+    t.equal(verbs.join(' '), 'get create delete patch');
+    server.intercept = ({ verb }) => (verb === 'create' ? Promise.reject(apiError(403, 'Forbidden')) : undefined);
+    await t.rejects(replace('2'), { message: 'Forbidden' });
+    t.strictSame((await api.resource(configMaps).get(metadata)).data, { value: '1' });
+    server.intercept = () => Promise.reject(new Error('denied'));
+    const problems: unknown[] = [];
+    await (
+      await keepObjects(
+        [{ type: configMaps, object: { metadata } }],
+        componentContext(api, { onProblem: (one) => void problems.push(one) }),
+      )
+    ).close();
+    t.strictSame(problems, ["the ConfigMap own can't be written: denied"]);
+  },
+);
+
+void t.test('failed writes are retried with a backoff of up to 8 s, and good ones after a minute', async (t) => {
+  const [clock, times] = [createManualClock(), [] as number[]];
+  const running = await keepReconciled(
+    () => (times.push(clock.monotonicMs()) === 8 ? Promise.resolve() : Promise.reject(new Error('x'))),
+    componentContext(undefined, { clock }),
+  );
+  await clock.advance(84_000);
+  await running.close();
+  t.strictSame(times, [0, 250, 750, 1_750, 3_750, 7_750, 15_750, 23_750, 83_750, 84_000]);
+});
+
+void t.test("an add-on's controller may hold only its own election, and users gain rights on its kind", async (t) => {
+  const apiGroup = 'rbac.authorization.k8s.io';
+  const [subjects, leases, inKubeSystem] = [
+    [{ apiGroup, kind: 'User', name: 'c' }],
+    { apiGroups: ['coordination.k8s.io'], resources: ['leases'] },
+    { namespace: 'kube-system', name: 'c' },
+  ];
+  const aggregated = (role: string, verbs: string) => ({
+    metadata: { name: `c:${role}`, labels: { [`${apiGroup}/aggregate-to-${role}`]: 'true' } },
+    rules: [{ verbs: verbs.split(' '), apiGroups: ['g'], resources: ['things'] }],
+  });
+  const rights = { name: 'c', electionName: 'e', controllerRules: [{ verbs: ['own'] }] };
+  t.strictSame(
+    addonRights({ ...rights, kind: { group: 'g', plural: 'things' } }).map(({ object }) => object),
+    [
+      {
+        metadata: { name: 'c' },
+        rules: [
+          { verbs: ['own'] },
+          { verbs: ['get', 'lease'], nonResourceURLs: ['/flotilla/elections'] },
+          { verbs: ['campaign'], nonResourceURLs: ['/flotilla/elections/e'] },
+        ],
+      },
+      { metadata: { name: 'c' }, roleRef: { apiGroup, kind: 'ClusterRole', name: 'c' }, subjects },
+      {
+        metadata: inKubeSystem,
+        rules: [
+          { verbs: ['create'], ...leases },
+          { verbs: ['get', 'update'], ...leases, resourceNames: ['e'] },
+        ],
+      },
+      { metadata: inKubeSystem, roleRef: { apiGroup, kind: 'Role', name: 'c' }, subjects },
+      aggregated('view', 'get list watch'),
+      aggregated('edit', 'create update patch delete deletecollection'),
+    ],
+  );
+  t.equal(addonRights(rights).length, 4);
+  t.strictSame(groupSubject('g'), { apiGroup, kind: 'Group', name: 'g' });
+  t.hasStrict(defaultStorageClass, {
+    isEditable: true,
+    object: {
+      metadata: { name: 'standard', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
+      reclaimPolicy: 'Delete',
+      volumeBindingMode: 'WaitForFirstConsumer',
+      allowVolumeExpansion: true,
+    },
+  });
+  t.hasStrict(defaultIngressClass, {
+    isEditable: true,
+    object: {
+      metadata: { name: 'flotilla', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
+      spec: { controller: 'flotilla.dev/ingress-controller' },
+    },
+  });
+});
+
+void t.test('the add-on watch tells the settings at first, and after each change', async (t) => {
+  const [api, clock, seen] = [createMemoryServer().client(), createManualClock(), [] as boolean[]];
+  const maps = api.resource(configMaps);
+  const watch = await addonWatch.start({}, componentContext(api));
+  watch.followAddons?.((isEnabled) => void seen.push(isEnabled({ name: 'x', isOffByDefault: true })));
+  await until(() => seen.length);
+  await maps.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { ...addonSettings, name: 'other' } });
+  await maps.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: addonSettings, data: { x: 'enabled' } });
+  t.strictSame([await isAddonOff(api, 'x'), await isAddonOff(api, 'y')], [false, true]);
+  await clock.advance(0);
+  await maps.delete(addonSettings);
+  await clock.advance(0);
+  await watch.close?.();
+  t.strictSame(seen, [false, true, false]);
+});
+
+void t.test(
+  'a network problem is noted on the Node until it is gone, and a failure to note it is logged once',
+  async (t) => {
+    const [server, clock, logger] = [createMemoryServer(), createManualClock(), createRecordingLogger()];
+    const [client, key] = [server.client(), 'flotilla.dev/proxy-problem'];
+    const noted = () =>
+      clock
+        .advance(1_000)
+        .then(async () => (await client.resource(nodes).get({ name: 'n' })).metadata.annotations?.[key]);
+    await createReadyNode(client, 'n');
+    await client.resource(nodes).patch({ name: 'n' }, mergePatch({ metadata: { annotations: { [key]: 'old' } } }));
+    const report = startNetworkReport({ client, nodeName: 'n', annotation: networkReport.proxy, clock, logger });
+    t.equal(await noted(), undefined);
+    for (const problem of ['first', 'second']) report.set(problem);
+    t.equal(await noted(), 'second');
+    server.intercept = ({ verb }) => (verb === 'patch' ? Promise.reject(new Error('down')) : undefined);
+    for (const problem of [undefined, 'third', 'third']) {
+      report.set(problem);
+      t.equal(await noted(), 'second');
+    }
+    t.equal(clock.pending, 1);
+    server.intercept = () => undefined;
+    t.equal(await noted(), 'third');
+    t.strictSame(
+      [logger.lines, clock.pending],
+      [[['warn', 'failed to note a problem of the network on the Node', { problem: 'third', reason: 'down' }]], 0],
+    );
+    await report.close();
+  },
+);
+
+void t.test('a log above the limit is rotated every 30 s, and two old files are kept', async (t) => {
+  const [directory, clock, logger] = [
+    createDirectory(t, { 'a.log': 'first', 'b.log': 'four', 'c.txt': 'no log' }),
+    createManualClock(),
+    createRecordingLogger(),
+  ];
+  const context = componentContext(undefined, { clock, logger: () => logger });
+  const rotation = await logRotation.start({ directory, maxBytes: 4 }, context);
+  for (const content of ['second', 'third']) {
+    await until(() => clock.pending);
+    writeFileSync(join(directory, 'a.log'), content);
+    await clock.advance(30_000);
+  }
+  await rotation.close?.();
+  t.strictSame(
+    readdirSync(directory).map((name) => `${name}=${readFileSync(join(directory, name), 'utf8')}`),
+    ['a.log=', 'a.log.1=third', 'a.log.2=second', 'b.log=four', 'c.txt=no log'],
+  );
+  await (await logRotation.start({ directory: '/none', maxBytes: 4 }, context)).close?.();
+  t.match(logger.lines, [['warn', 'failed to rotate a log', { reason: /ENOENT/ }]]);
+});
