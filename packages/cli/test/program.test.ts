@@ -4,9 +4,10 @@ import { readFileSync } from 'node:fs';
 import { daemons } from '@flotilla/cluster/daemon';
 import type { Command } from 'commander';
 import t from 'tap';
-import { createProgram } from '../dist/program.js';
 import { addCluster, addMachine } from './support/clusters.ts';
 import { emptyHome, write } from './support/home.ts';
+
+const { createProgram } = await import('../dist/program.js');
 
 t.afterEach(emptyHome);
 

@@ -2,7 +2,8 @@
 import { home, write } from '../support/home.ts';
 import { existsSync } from 'node:fs';
 import t from 'tap';
-import { help, restore, snapshot } from '../../dist/brain/brain.js';
+
+const { help, restore, snapshot } = await import('../../dist/brain/brain.js');
 
 void t.test('the snapshot comes first, and the flags are checked before it is read', async (t) => {
   const code = 'INVALID_OPTIONS';

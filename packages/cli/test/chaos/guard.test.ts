@@ -3,9 +3,10 @@ import { eventually } from '../support/flotilla.ts';
 import { namespaces } from '@flotilla/api';
 import { isPaused, processIdentity } from '@flotilla/cluster';
 import t from 'tap';
-import { startGuard } from '../../dist/chaos/guard.js';
 import { serveApi } from '../support/api.ts';
 import { startProcess } from '../support/clusters.ts';
+
+const { startGuard } = await import('../../dist/chaos/guard.js');
 
 void t.test('the guard resumes a process after its time limit, and cleans up when the command is gone', async (t) => {
   const { pid = 0 } = startProcess(t);

@@ -6,10 +6,11 @@ import { createMemoryServer } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { isPaused, processIdentity } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
-import { refuseIfDegraded, runInNamespace } from '../../dist/chaos/chaos.js';
-import { claimNamespace, deleteNamespace } from '../../dist/chaos/namespace.js';
 import { createFastClock } from '../support/clock.ts';
 import { startProcess } from '../support/clusters.ts';
+
+const { refuseIfDegraded, runInNamespace } = await import('../../dist/chaos/chaos.js');
+const { claimNamespace, deleteNamespace } = await import('../../dist/chaos/namespace.js');
 
 const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
 const chaos = { name: 'flotilla-chaos' };

@@ -4,12 +4,13 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import t from 'tap';
-import * as choice from '../../dist/cluster-choice/choose-cluster.js';
-import { pathWord, shellWord } from '../../dist/cluster-choice/hints.js';
-import { runDown } from '../../dist/local-cluster/down.js';
 import { createFastClock } from '../support/clock.ts';
 import { addCluster, addMachine, markUp, recordProject, startProcess } from '../support/clusters.ts';
 import { emptyHome, home, project, write } from '../support/home.ts';
+
+const choice = await import('../../dist/cluster-choice/choose-cluster.js');
+const { pathWord, shellWord } = await import('../../dist/cluster-choice/hints.js');
+const { runDown } = await import('../../dist/local-cluster/down.js');
 
 t.afterEach(emptyHome);
 

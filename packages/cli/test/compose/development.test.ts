@@ -4,9 +4,10 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import type { BuildRequest } from '@flotilla/oci/build';
 import t from 'tap';
-import { build } from '../../dist/compose/build.js';
 import { type Execution, serveProject } from '../support/compose.ts';
 import { emptyHome, home, project, write } from '../support/home.ts';
+
+const { build } = await import('../../dist/compose/build.js');
 
 t.afterEach(emptyHome);
 

@@ -5,12 +5,13 @@ import { readFileSync, statSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { deployments, pods } from '@flotilla/api';
 import t from 'tap';
-import { clustersWithImage, createBuildRequest } from '../../dist/image/image-build.js';
-import { rollUsersOf } from '../../dist/image/image-rollout.js';
-import { publish, withRegistries } from '../../dist/image/image.js';
 import { pod, serveApi, workload } from '../support/api.ts';
 import { addCluster, addMachine, markUp } from '../support/clusters.ts';
 import { emptyHome, home, write } from '../support/home.ts';
+
+const { clustersWithImage, createBuildRequest } = await import('../../dist/image/image-build.js');
+const { rollUsersOf } = await import('../../dist/image/image-rollout.js');
+const { publish, withRegistries } = await import('../../dist/image/image.js');
 
 t.beforeEach(() => void write('Dockerfile', 'FROM scratch\nCOPY Dockerfile /'));
 t.afterEach(emptyHome);

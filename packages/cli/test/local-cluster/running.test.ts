@@ -3,9 +3,10 @@ import { eventually, failure, flotilla, output, start } from '../support/flotill
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import t from 'tap';
-import { progressText } from '../../dist/local-cluster/foreground.js';
 import { workload } from '../support/api.ts';
 import { write } from '../support/home.ts';
+
+const { progressText } = await import('../../dist/local-cluster/foreground.js');
 
 const map = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
 const list = (...items: readonly object[]) => ({ apiVersion: 'v1', kind: 'List', items });

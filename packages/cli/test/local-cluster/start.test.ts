@@ -4,20 +4,24 @@ import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSy
 import { dirname } from 'node:path';
 import { shippedConfig } from '@flotilla/cluster';
 import t from 'tap';
-import { formatFindings } from '../../dist/local-cluster/doctor.js';
-import { nextSteps } from '../../dist/local-cluster/foreground.js';
-import { startRequestOf } from '../../dist/local-cluster/request.js';
-import { serviceSpec, takeServiceFlags } from '../../dist/local-cluster/service.js';
-import { settledBase } from '../../dist/local-cluster/settle-project.js';
 import { addCluster, addMachine, markUp, recordProject, startProcess } from '../support/clusters.ts';
 import { emptyHome, home, project, write } from '../support/home.ts';
 
-/** Stands in for the background process of `--detach`. */
+const { formatFindings } = await import('../../dist/local-cluster/doctor.js');
+const { nextSteps } = await import('../../dist/local-cluster/foreground.js');
+const { startRequestOf } = await import('../../dist/local-cluster/request.js');
+const { serviceSpec, takeServiceFlags } = await import('../../dist/local-cluster/service.js');
+const { settledBase } = await import('../../dist/local-cluster/settle-project.js');
+
+/** Stands in for the background process of `--detach`. After its messages it stays until it is disconnected or replaced. */
 function backgroundSends(...messages: readonly object[]): void {
   const script = `console.log(process.env.FLOTILLA_DETACHED, ...process.argv.slice(2));
     const messages = ${JSON.stringify(messages)};
-    for (const message of messages) process.send(message);
-    if (messages.length > 0) process.on('disconnect', process.exit);`;
+    if (messages.length > 0) {
+      process.on('disconnect', () => process.exit());
+      require('fs').watch(__filename, () => process.exit());
+    }
+    for (const message of messages) process.send(message);`;
   write(process.argv[1] ?? '', script);
 }
 t.beforeEach(() => backgroundSends({ type: 'ready' }));

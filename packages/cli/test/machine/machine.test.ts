@@ -4,13 +4,14 @@ import { copyFileSync } from 'node:fs';
 import type { OperatingError } from '@flotilla/base';
 import { stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
-import { describeRecovery, describeRestore } from '../../dist/backup/backup.js';
-import { describeOutcome, describeSchedule, formatBackups } from '../../dist/backup/repository-backups.js';
-import { createConfirmation, createInitRequest, nextSteps, withService } from '../../dist/machine/machine.js';
-import { renderMachines } from '../../dist/status/machines.js';
 import { serveApi } from '../support/api.ts';
 import { addMachine } from '../support/clusters.ts';
 import { emptyHome, home, write } from '../support/home.ts';
+
+const { describeRecovery, describeRestore } = await import('../../dist/backup/backup.js');
+const { describeOutcome, describeSchedule, formatBackups } = await import('../../dist/backup/repository-backups.js');
+const { createConfirmation, createInitRequest, nextSteps, withService } = await import('../../dist/machine/machine.js');
+const { renderMachines } = await import('../../dist/status/machines.js');
 
 t.afterEach(emptyHome);
 

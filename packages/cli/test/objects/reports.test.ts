@@ -3,9 +3,10 @@ import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import { addonSettings, configMaps, pods, registryHosting, registryHostingData } from '@flotilla/api';
 import t from 'tap';
-import { formatClaims } from '../../dist/volume/volume.js';
 import { listOf, pod, refuse, serveApi, warning } from '../support/api.ts';
 import { addMachine } from '../support/clusters.ts';
+
+const { formatClaims } = await import('../../dist/volume/volume.js');
 
 const condition = (type: string, message: string) => ({
   type,

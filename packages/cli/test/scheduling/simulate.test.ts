@@ -1,9 +1,10 @@
 /** `flotilla simulate`. */
 import { failure, output, rows } from '../support/flotilla.ts';
 import t from 'tap';
-import { simulationPicture, simulationTables } from '../../dist/scheduling/simulation-view.js';
 import { pod, serveApi } from '../support/api.ts';
 import { write } from '../support/home.ts';
+
+const { simulationPicture, simulationTables } = await import('../../dist/scheduling/simulation-view.js');
 
 const snapshot = `
 apiVersion: v1

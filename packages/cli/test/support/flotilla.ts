@@ -2,7 +2,8 @@
 import './home.ts';
 import { PassThrough } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
-import { runCommand } from '../../dist/run-program.js';
+
+const { runCommand } = await import('../../dist/run-program.js');
 
 export interface Options {
   /** In addition to the test's own variables. */

@@ -1,6 +1,8 @@
 /**
- * Gives the test's process a home directory of its own, with the project `shop` as its working directory. Import this before any part
- * of the command, because the command finds its project and its own name while it is loaded.
+ * Gives the test's process a home directory of its own, with the project `shop` as its working directory.
+ *
+ * The command finds its project and its own name while it is loaded, so a test loads the command's modules with `await import()`. Static
+ * imports would not do: the runner joins modules, and then they may run in another order.
  */
 import { mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -4,14 +4,15 @@ import { EventEmitter, once } from 'node:events';
 import { OperatingError, createManualClock } from '@flotilla/base';
 import { Command } from 'commander';
 import t from 'tap';
-import { askYesOrNo } from '../../dist/terminal/ask.js';
-import { failureText } from '../../dist/terminal/failure-text.js';
-import { createInterrupts } from '../../dist/terminal/interrupts.js';
-import { readPassphrase } from '../../dist/terminal/passphrase.js';
-import { createPodWait, withPodTimeout } from '../../dist/terminal/pod-wait.js';
-import { createStreamScreen } from '../../dist/terminal/screen.js';
-import { sizeText, timeText } from '../../dist/terminal/units.js';
 import { home, write } from '../support/home.ts';
+
+const { askYesOrNo } = await import('../../dist/terminal/ask.js');
+const { failureText } = await import('../../dist/terminal/failure-text.js');
+const { createInterrupts } = await import('../../dist/terminal/interrupts.js');
+const { readPassphrase } = await import('../../dist/terminal/passphrase.js');
+const { createPodWait, withPodTimeout } = await import('../../dist/terminal/pod-wait.js');
+const { createStreamScreen } = await import('../../dist/terminal/screen.js');
+const { sizeText, timeText } = await import('../../dist/terminal/units.js');
 
 async function ask<T>(options: Options, use: () => Promise<T>): Promise<readonly [T, string]> {
   const output = { stderr: '' };

@@ -5,13 +5,14 @@ import { rmSync, symlinkSync } from 'node:fs';
 import { configMaps } from '@flotilla/api';
 import { createTaskGroup } from '@flotilla/base';
 import t from 'tap';
-import { followManifestFolder } from '../../dist/local-cluster/manifest-folder.js';
-import { Activity } from '../../dist/view/activity.js';
-import { runLiveView } from '../../dist/view/live-view.js';
-import { followUrls } from '../../dist/view/urls.js';
 import { type TestApi, pod, serveApi } from '../support/api.ts';
 import { createFastClock } from '../support/clock.ts';
 import { emptyHome, project, write } from '../support/home.ts';
+
+const { followManifestFolder } = await import('../../dist/local-cluster/manifest-folder.js');
+const { Activity } = await import('../../dist/view/activity.js');
+const { runLiveView } = await import('../../dist/view/live-view.js');
+const { followUrls } = await import('../../dist/view/urls.js');
 
 t.afterEach(emptyHome);
 
