@@ -1,0 +1,295 @@
+/** The objects that servers keep: the rights and settings for joining, the data plane's Services, and the shared images. */
+import { readFileSync, rmSync } from 'node:fs';
+import {
+  clusterRoleBindings,
+  clusterRoles,
+  configMaps,
+  endpointSlices,
+  ingressClasses,
+  ingresses,
+  namespaces,
+  type rbacV1,
+  roleBindings,
+  roles,
+  serverTokens,
+  services,
+  storageClasses,
+} from '@flotilla/api';
+import { type ApiClient, createMemoryServer, unlessNotFound } from '@flotilla/api-client';
+import { createManualClock, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/linux/test/support/bench';
+import { openImageLibrary } from '@flotilla/oci';
+import { tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import t from 'tap';
+import { readClusterInfo } from '../../dist/trust/cluster-info.js';
+import {
+  addNode,
+  create,
+  createContext,
+  createPki,
+  createSteppedClock,
+  day,
+  merge,
+  startKind,
+} from '../support/bench.ts';
+
+const system = (name: string) => ({ namespace: 'kube-system', name });
+const apiSlice = { namespace: 'default', name: 'kubernetes' };
+const endpointsAt = (...addresses: readonly string[]) => addresses.map((address) => ({ addresses: [address] }));
+const addApiServers = (api: ApiClient, ...addresses: readonly string[]) =>
+  create(api, endpointSlices, {
+    metadata: apiSlice,
+    addressType: 'IPv4',
+    ports: [{ name: 'https', port: 6443 }],
+    endpoints: endpointsAt(...addresses),
+  });
+
+function describeRule({
+  verbs,
+  apiGroups = [],
+  resources = [],
+  resourceNames = [],
+  nonResourceURLs = [],
+}: rbacV1.PolicyRule): string {
+  const what = [
+    ...apiGroups.flatMap((group) => resources.map((one) => (group === '' ? one : `${one}.${group}`))),
+    ...nonResourceURLs,
+  ];
+  return [verbs.join(), what.join(), ...resourceNames].join(' ');
+}
+
+/** Returns a line for each binding: its place, its subjects, and the rules or the name of its role. */
+async function describeRights(api: ApiClient): Promise<readonly string[]> {
+  const allRoles = [...(await api.resource(roles).list()).items, ...(await api.resource(clusterRoles).list()).items];
+  const bindings = [
+    ...(await api.resource(roleBindings).list()).items,
+    ...(await api.resource(clusterRoleBindings).list()).items,
+  ];
+  return bindings.map(({ metadata: { namespace, name }, roleRef, subjects = [] }) => {
+    const role = allRoles.find(({ metadata }) => metadata.namespace === namespace && metadata.name === roleRef.name);
+    const who = subjects
+      .map((one) => one.name.replace('system:bootstrappers:kubeadm:default-node-token', 'tokens'))
+      .join();
+    return `${namespace ?? '*'}/${name} | ${who} | ${role?.rules?.map(describeRule).join('; ') ?? roleRef.name}`;
+  });
+}
+
+t.test('the objects for joining', async (t) => {
+  const [api, clock, { state }] = [createMemoryServer().client(), createSteppedClock(), createContext(t)];
+  const authorityFile = `${state.pki}/ca.crt`;
+  const options = {
+    clusterName: 'flotilla',
+    podCidr: '10.244.0.0/16',
+    serviceCidr: '10.96.0.0/12',
+    dnsAddress: '10.96.0.10',
+    address: '192.0.2.1:6443',
+    authorityFile,
+  };
+  const { logger } = await startKind(t, 'join-objects', options, { clock, admin: { api } });
+  const read = async (name: string, namespace = 'kube-system') =>
+    (await api.resource(configMaps).get({ namespace, name })).data ?? {};
+
+  await t.test('are retried with growing pauses', async (t) => {
+    t.strictSame([await clock.asleep(), await clock.step()], [500, 1_000]);
+    t.match(logger.take()[0], ['warn', 'failed to reconcile the objects for joining', { reason: /ENOENT/ }]);
+    await createPki(state.pki);
+    t.strictSame([await clock.step(), logger.take()], [30_000, []]);
+  });
+
+  await t.test('give tokens and nodes only what they need', async (t) => {
+    const csr = 'system:certificates.k8s.io';
+    const expected = [
+      'kube-public/kubeadm:bootstrap-signer-clusterinfo | system:anonymous | get configmaps cluster-info',
+      'kube-system/kubeadm:nodes-kubeadm-config | tokens,system:nodes | get configmaps kubeadm-config',
+      'kube-system/kubeadm:kubelet-config | tokens,system:nodes | get configmaps kubelet-config',
+      'kube-system/flotilla:config | tokens,system:nodes | get configmaps flotilla-config',
+      'kube-system/flotilla:status | system:nodes | get configmaps flotilla-status',
+      'kube-system/flotilla:snapshots | system:nodes | get configmaps flotilla-snapshots',
+      'kube-system/flotilla:addons | system:nodes | get,list,watch configmaps flotilla-addons',
+      'kube-system/flotilla:external-ips | system:nodes | get,list,watch configmaps flotilla-external-ips',
+      'kube-system/flotilla:shared-images | system:nodes | get configmaps flotilla-images',
+      '*/flotilla:read-elections | system:nodes | get /flotilla/elections',
+      '*/flotilla:shared-images | system:nodes | get /flotilla/images/*',
+      '*/flotilla:node-network | system:nodes | list,watch namespaces,nodes,persistentvolumes,pods,services; list,watch endpointslices.discovery.k8s.io; list,watch networkpolicies.networking.k8s.io,servicecidrs.networking.k8s.io',
+      `*/flotilla:kubelet-serving-approver | system:kube-controller-manager | ${csr}:kubelet-serving-approver`,
+      `*/flotilla:server-keys | ${serverTokens.group} | post ${serverTokens.path}`,
+      '*/kubeadm:get-nodes | tokens | get nodes',
+      '*/kubeadm:kubelet-bootstrap | tokens | system:node-bootstrapper',
+      `*/kubeadm:node-autoapprove-bootstrap | tokens | ${csr}:certificatesigningrequests:nodeclient`,
+      `*/kubeadm:node-autoapprove-certificate-rotation | system:nodes | ${csr}:certificatesigningrequests:selfnodeclient`,
+    ];
+    t.strictSame((await describeRights(api)).toSorted(), expected.toSorted());
+  });
+
+  await t.test("tell Flotilla's machines and kubeadm the settings", async (t) => {
+    t.strictSame(await read('flotilla-config'), { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' });
+    t.match(
+      (await read('kubeadm-config'))['ClusterConfiguration'],
+      'podSubnet: "10.244.0.0/16"\n  serviceSubnet: "10.96.0.0/12"',
+    );
+    t.match((await read('kubelet-config'))['kubelet'], 'clusterDNS: [10.96.0.10]');
+    t.strictSame([await read('flotilla-status'), await read('flotilla-snapshots')], [{}, {}]);
+    await api.resource(configMaps).patch(system('kubelet-config'), merge({ data: { kubelet: 'edited' } }));
+    await clock.step();
+    t.strictSame(await read('kubelet-config'), { kubelet: 'edited' });
+  });
+
+  await t.test('name one API server for as long as it is up', async (t) => {
+    const published = async () => readClusterInfo({ data: await read('cluster-info', 'kube-public') });
+    t.strictSame(await published(), {
+      server: 'https://192.0.2.1:6443',
+      authority: readFileSync(authorityFile, 'utf8'),
+    });
+    await addApiServers(api, '192.0.2.3', '192.0.2.2');
+    const kubeconfig = (await read('cluster-info', 'kube-public'))['kubeconfig']?.replace('192.0.2.1', '192.0.2.2');
+    await api
+      .resource(configMaps)
+      .patch({ namespace: 'kube-public', name: 'cluster-info' }, merge({ data: { kubeconfig } }));
+    await clock.step();
+    t.equal((await published())?.server, 'https://192.0.2.2:6443');
+    await api.resource(endpointSlices).patch(apiSlice, merge({ endpoints: endpointsAt('192.0.2.3') }));
+    await clock.step();
+    t.equal((await published())?.server, 'https://192.0.2.1:6443');
+    t.strictSame(
+      ['  server: a', '  certificate-authority-data: a'].map((text) => readClusterInfo({ data: { kubeconfig: text } })),
+      [undefined, undefined],
+    );
+  });
+});
+
+t.test('the objects of the data plane', async (t) => {
+  const clock = createManualClock();
+  const api = createMemoryServer({ clock }).client();
+  const settle = async (ms = 0): Promise<void> => {
+    for (let round = 0; round < 20; round++) await clock.advance(round === 0 ? ms : 0);
+  };
+  await create(api, namespaces, { metadata: { name: 'kube-system' } });
+  await create(api, configMaps, {
+    metadata: system('flotilla-addons'),
+    data: { storage: 'disabled', ingress: 'disabled' },
+  });
+  for (const [name, address] of Object.entries({ b: '192.0.2.2', worker: '192.0.2.9' }))
+    await addNode(api, name, { address });
+  await addApiServers(api, '192.0.2.1', '192.0.2.2');
+  await create(api, endpointSlices, {
+    metadata: { namespace: 'default', name: 'other' },
+    addressType: 'IPv4',
+    endpoints: endpointsAt('192.0.2.9'),
+  });
+  const { logger } = await startKind(t, 'node-objects', { dnsAddress: '10.96.0.10' }, { clock, admin: { api } });
+  await settle();
+  const service = (name: string) => unlessNotFound(api.resource(services).get(system(name)));
+  const slice = (name: string) => unlessNotFound(api.resource(endpointSlices).get(system(name)));
+  const classCounts = async () => [
+    (await api.resource(storageClasses).list()).items.length,
+    (await api.resource(ingressClasses).list()).items.length,
+  ];
+  const endpoints = ['a', 'b'].map((name, i) => ({
+    addresses: [`192.0.2.${i + 1}`],
+    conditions: { ready: true },
+    nodeName: name,
+    hints: { forNodes: [{ name }] },
+  }));
+
+  await t.test('lead kube-dns to the servers', async (t) => {
+    await addNode(api, 'a');
+    await settle();
+    t.hasStrict(await service('kube-dns'), {
+      metadata: {
+        labels: { 'k8s-app': 'kube-dns', 'kubernetes.io/cluster-service': 'true', 'kubernetes.io/name': 'CoreDNS' },
+      },
+      spec: {
+        clusterIP: '10.96.0.10',
+        ports: [
+          { name: 'dns', protocol: 'UDP', port: 53, targetPort: 10053 },
+          { name: 'dns-tcp', protocol: 'TCP', port: 53, targetPort: 10053 },
+        ],
+      },
+    });
+    t.hasStrict(await slice('kube-dns'), {
+      metadata: {
+        labels: { 'kubernetes.io/service-name': 'kube-dns', 'endpointslice.kubernetes.io/managed-by': 'flotilla.dev' },
+      },
+      ports: [
+        { name: 'dns', protocol: 'UDP', port: 10053 },
+        { name: 'dns-tcp', protocol: 'TCP', port: 10053 },
+      ],
+    });
+    t.same((await slice('kube-dns'))?.endpoints, endpoints);
+  });
+
+  await t.test('include the classes and rights of enabled add-ons only', async (t) => {
+    t.strictSame(await classCounts(), [0, 0]);
+    await api.resource(configMaps).delete(system('flotilla-addons'));
+    await settle();
+    t.strictSame(await classCounts(), [1, 1]);
+    const user = 'flotilla:ingress-controller';
+    t.strictSame(await describeRights(api), [
+      `kube-system/${user} | ${user} | create,delete,list,update,watch configmaps`,
+      `*/${user} | ${user} | list,watch namespaces,nodes,pods,secrets,services; list,watch endpointslices.discovery.k8s.io; ` +
+        'list,watch ingresses.networking.k8s.io,ingressclasses.networking.k8s.io,servicecidrs.networking.k8s.io; update ingresses/status.networking.k8s.io; create,patch,update events,events.events.k8s.io',
+    ]);
+  });
+
+  await t.test('take ports 80 and 443 only while there is an Ingress', async (t) => {
+    t.equal(await service('flotilla-ingress'), undefined);
+    await create(api, ingresses, {
+      metadata: { namespace: 'default', name: 'web' },
+      spec: { defaultBackend: { service: { name: 'web', port: { number: 80 } } } },
+    });
+    await settle();
+    t.hasStrict((await service('flotilla-ingress'))?.spec, {
+      type: 'LoadBalancer',
+      allocateLoadBalancerNodePorts: false,
+      ports: [
+        { name: 'http', protocol: 'TCP', port: 80, targetPort: 10080 },
+        { name: 'https', protocol: 'TCP', port: 443, targetPort: 10443 },
+      ],
+    });
+    t.same((await slice('flotilla-ingress'))?.endpoints, endpoints);
+    await create(api, configMaps, { metadata: system('flotilla-addons'), data: { ingress: 'disabled' } });
+    await settle();
+    t.strictSame([await service('flotilla-ingress'), await slice('flotilla-ingress')], [undefined, undefined]);
+  });
+
+  await t.test('are back a minute after their deletion', async (t) => {
+    await api.resource(services).delete(system('kube-dns'));
+    await api.resource(configMaps).delete(system('flotilla-external-ips'));
+    await settle(60_000);
+    t.ok(await service('kube-dns'));
+    t.ok(await api.resource(configMaps).get(system('flotilla-external-ips')));
+    t.strictSame(
+      logger.lines.filter(([level]) => level === 'warn' || level === 'error'),
+      [],
+    );
+  });
+});
+
+t.test(
+  'a server deletes its copy of an image that is taken off the list, and reports one that it cannot copy',
+  async (t) => {
+    const [api, { state }] = [createMemoryServer().client(), createContext(t)];
+    const [directory, archive, metadata] = [state.sharedImages, `${state.root}/image.tar`, system('flotilla-images')];
+    const library = openImageLibrary({ directory, clock: systemClock });
+    t.teardown(() => library.close());
+    await writeImageArchive(archive, [{ name: 'app:1', layers: [await tarOf([{ name: 'file', text: 'app' }])] }]);
+    await library.load(archive);
+    rmSync(archive);
+    const entry = (digest = '') => JSON.stringify({ name: 'app:1', digest, id: digest, size: 1 });
+    await create(api, configMaps, { metadata, data: { app: entry(library.store.list()[0]?.manifest) } });
+    const clock = createManualClock(Date.now() + day);
+    const { logger } = await startKind(
+      t,
+      'image-sync',
+      { directory, kubeconfig: state.kubeconfig, serversFile: state.apiServers },
+      { clock, admin: { api } },
+    );
+    const warnings = () => logger.lines.filter(([level]) => level === 'warn');
+    await until(() => warnings().length > 0);
+    t.match(warnings()[0], ['warn', 'failed to copy a shared image', { reason: /kubeconfig/ }]);
+    await clock.advance(2_000);
+    await until(() => warnings().length > 1);
+    await api.resource(configMaps).patch(metadata, merge({ data: { app: null } }));
+    await until(() => library.store.list().length === 0);
+  },
+);

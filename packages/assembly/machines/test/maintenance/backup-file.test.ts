@@ -1,0 +1,144 @@
+/** Snapshots, `recover`, and a backup file with its restore, on a real server. Each test begins where the one before has ended. */
+import { onOwnSystem } from '../support/own-system.ts';
+import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { configMaps, nodes } from '@flotilla/api';
+import { rememberApiServers } from '@flotilla/cluster';
+import { describeFailure } from '@flotilla/linux/test/support/bench';
+import t from 'tap';
+import { readRecords } from '../../dist/backup/schedule/records.js';
+import { setUpMachine } from '../../dist/index.js';
+import {
+  changeBackupSchedule,
+  listSnapshots,
+  recoverCluster,
+  restoreCluster,
+  takeBackup,
+  takeSnapshot,
+} from '../../dist/maintenance/index.js';
+import { ownGeneration } from '../../dist/trust/generation.js';
+import { create } from '../support/bench.ts';
+import { createMachine, founder } from '../support/machine.ts';
+import { installRestic } from '../support/restic.ts';
+
+const file = '/run/cluster.backup';
+const passphrase = (): Promise<string> => Promise.resolve('correct horse');
+const addNote = (name: string) => create(founder().api, configMaps, { metadata: { namespace: 'default', name } });
+const notes = async () =>
+  (await founder().api.resource(configMaps).list({ namespace: 'default' })).items.map(({ metadata }) => metadata.name);
+const nodeUid = async () => (await founder().api.resource(nodes).get({ name: 'one' })).metadata.uid;
+
+await t.test('a server that is backed up to files', { ...onOwnSystem, timeout: 600_000 }, async (t) => {
+  const { env, access } = installRestic(t);
+  const [one, restored] = [createMachine(t, 'one', env), createMachine(t, 'restored')];
+  const flags = { nodeName: 'one', address: '192.0.2.1' };
+  await setUpMachine({ type: 'init', ...flags, podCidr: '10.50.0.0/16', tlsSans: ['old.example'] }, one);
+  await changeBackupSchedule({ access, interval: '1h', keep: 2 }, one);
+  await addNote('first');
+  const [snapshot, firstUid] = [await takeSnapshot(one), await nodeUid()];
+  await addNote('second');
+  one.said();
+
+  await t.test('recover refuses a cluster that serves, and a damaged snapshot, before it stops anything', async (t) => {
+    t.equal(
+      await describeFailure(recoverCluster({ snapshot: undefined, force: false }, one)),
+      'PREFLIGHT_FAILED: the cluster serves at 192.0.2.1:6443, so it has a quorum: use `flotilla node remove` for a dead server, or give --force',
+    );
+    writeFileSync('/run/damaged.db', 'no snapshot');
+    t.match(
+      await describeFailure(recoverCluster({ snapshot: '/run/damaged.db', force: true }, one)),
+      /^SNAPSHOT_DAMAGED/,
+    );
+    t.strictSame([one.said(), listSnapshots(one.state.snapshots).map((one) => one.file)], [[], [snapshot]]);
+  });
+
+  await t.test(
+    'recover makes a new store with a new CA from the data of the server, and keeps the old data',
+    async (t) => {
+      const readAuthority = () => readFileSync(`${one.state.storePki}/ca.crt`, 'utf8');
+      const before = readAuthority();
+      rememberApiServers(one.state.apiServers, ['192.0.2.2:6443']);
+      const { revision, keptIn } = await recoverCluster({ snapshot: undefined, force: true }, one);
+      t.strictSame(one.said(), [
+        'stopping Flotilla on this machine; its pods keep running',
+        `made a new store of revision ${revision}, with this server as its only member`,
+        'node one is Ready',
+      ]);
+      const kept = `one.before-${ownGeneration(one.state)}`;
+      t.strictSame([keptIn, readdirSync('/var/lib/one/brain').sort()], [`/var/lib/one/brain/${kept}`, ['one', kept]]);
+      t.strictSame(await notes(), ['first', 'second']);
+      t.ok(
+        (await founder().etcd.kv.range({ key: '/' })).header.revision >= revision + 1e9,
+        'no client sees a revision twice',
+      );
+      t.not(readAuthority(), before);
+      t.notOk(existsSync(one.state.apiServers));
+    },
+  );
+
+  await t.test('a backup is shown in the status, and leaves no plain copy behind', async (t) => {
+    await takeBackup(file, passphrase, one);
+    t.match(one.said().join('\n'), /^took a snapshot of revision \d+; encrypting it with the cluster's keys$/);
+    t.strictSame(
+      readdirSync(one.state.snapshots).filter((name) => !name.endsWith('.db')),
+      [],
+    );
+    t.notMatch(readFileSync(file, 'latin1'), /PRIVATE KEY/);
+    const { data } = await founder()
+      .api.resource(configMaps)
+      .get({ namespace: 'kube-system', name: 'flotilla-status' });
+    t.match(data?.['lastBackup'], /^20\d\d-.*Z$/);
+  });
+
+  await t.test('a server without data recovers only from a snapshot', async (t) => {
+    await one.service.remove();
+    rmSync('/var/lib/one/brain/one', { recursive: true });
+    t.match(
+      await describeFailure(recoverCluster({ snapshot: undefined, force: false }, one)),
+      /^NO_DATA: this server's data can't be read \(ENOENT.*\): recover on another server, or with --snapshot .* Flotilla is stopped here$/,
+    );
+    t.equal((await recoverCluster({ snapshot, force: false }, one)).keptIn, undefined);
+    t.strictSame(await notes(), ['first']);
+  });
+
+  await t.test(
+    'a restore replaces the machine of the same name, with the settings of the backup and its schedule paused',
+    async (t) => {
+      const request = { ...flags, file, passphrase, tlsSans: ['new.example'] };
+      t.equal(
+        await describeFailure(restoreCluster(request, one)),
+        'PREFLIGHT_FAILED: this machine is part of a cluster: `flotilla leave` first, or go back to a snapshot with `flotilla recover --snapshot FILE`',
+      );
+      await one.service.remove();
+      const { record, backup } = await restoreCluster(request, restored);
+      t.strictSame([record.settings.podCidr, record.tlsSans], ['10.50.0.0/16', ['old.example', 'new.example']]);
+      t.match(restored.said(), [
+        'decrypting /run/cluster.backup',
+        'using the address',
+        new RegExp(`^restored revision 1\\d{9} of ${backup?.takenAt}$`),
+        'scheduled backups are paused; `flotilla backup schedule` says how to resume them',
+        'node one is Ready',
+      ]);
+      t.strictSame(await notes(), ['first', 'second']);
+      t.not(await nodeUid(), firstUid);
+      t.hasStrict((await readRecords(founder().etcd, restored)).settings, { interval: '1h', keep: 2, isPaused: true });
+      t.notOk(existsSync('/var/lib/restored.restoring'));
+    },
+  );
+
+  await t.test('a repeated restore keeps the present data', async (t) => {
+    await addNote('third');
+    t.equal((await restoreCluster({ file, passphrase }, restored)).backup, undefined);
+    t.strictSame(restored.said(), [
+      'this machine has been restored from that backup before, and keeps its present data',
+      'resuming server one',
+    ]);
+    t.strictSame(await notes(), ['first', 'second', 'third']);
+  });
+
+  await t.test('only a new interval or repository resumes paused backups', async (t) => {
+    const change = async (fields: object) =>
+      (await changeBackupSchedule({ access: undefined, interval: undefined, keep: undefined, ...fields }, restored))
+        .isPaused;
+    t.strictSame([await change({ keep: 3 }), await change({ interval: '2h' })], [true, false]);
+  });
+});

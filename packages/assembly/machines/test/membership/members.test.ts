@@ -1,0 +1,225 @@
+/** Changes of the store's members. The keys and leases are in a real store, and the list of members is the test's. */
+import { configMaps } from '@flotilla/api';
+import { createMemoryServer } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
+import { writeMachineRecord } from '@flotilla/cluster';
+import type { EtcdClient, Member } from '@flotilla/etcd-client';
+import { describeFailure } from '@flotilla/linux/test/support/bench';
+import t from 'tap';
+import { observeMembers } from '../../dist/components/store-report.js';
+import {
+  addLearner,
+  checkRemoval,
+  markCandidate,
+  promoteLearners,
+  removeLearner,
+  removeMember,
+  withMembersLock,
+} from '../../dist/membership/members.js';
+import { faultTolerance, removalProblem } from '../../dist/membership/voters.js';
+import {
+  create,
+  createContext,
+  createHurriedClock,
+  createSteppedClock,
+  serverRecord,
+  signal,
+  startKind,
+} from '../support/bench.ts';
+import { listKeys, startStore } from '../support/store.ts';
+
+const real = await startStore(t);
+const urlOf = (name: string): string => `https://${name}.example:2380`;
+const own = (name: string) => ({ name, peerUrl: urlOf(name) });
+let lastId = 0n;
+
+/** `a` is a voter, `a?` a learner, and `a!` a learner whose join is complete. A capital letter does not answer, and `-a?` has not started. */
+async function storeWith(description: string) {
+  await real.kv.deleteRange({ key: '/', rangeEnd: '0' });
+  const words = description.split(' ');
+  let members = words.map((word): Member => {
+    const name = word.replace(/\W/g, '').toLowerCase();
+    const clientUrls = /[A-Z-]/.test(word) ? [] : real.endpoints;
+    return {
+      id: ++lastId,
+      name: word.startsWith('-') ? '' : name,
+      isLearner: /[?!]/.test(word),
+      peerUrls: [urlOf(name)],
+      clientUrls,
+    };
+  });
+  const change = (id: bigint, fields: Partial<Member>) =>
+    Promise.resolve((members = members.map((one) => (one.id === id ? { ...one, ...fields } : one))));
+  const cluster = {
+    memberList: () => Promise.resolve(members),
+    memberAdd: (added: Member) =>
+      Promise.resolve((members = [...members, { ...added, id: ++lastId, name: '', clientUrls: [] }])),
+    memberRemove: (id: bigint): Promise<unknown> => Promise.resolve((members = members.filter((one) => one.id !== id))),
+    memberPromote: (id: bigint) => change(id, { isLearner: false }),
+    memberUpdate: ({ id, peerUrls }: Member) => change(id, { peerUrls }),
+  };
+  const store = {
+    etcd: { ...real, cluster } as unknown as EtcdClient,
+    tls: undefined,
+    clock: createHurriedClock(),
+    signal,
+  };
+  for (const member of members.filter((_, i) => words[i]?.endsWith('!'))) await markCandidate(store, member);
+  const show = (): string =>
+    members.map(({ name, isLearner, peerUrls }) => (name || `-${peerUrls[0]?.[8]}`) + (isLearner ? '?' : '')).join(' ');
+  return { store, cluster, show };
+}
+
+t.test('a learner takes the place of those that earlier joins have left', async (t) => {
+  const { store, show } = await storeWith('a b? -x? c!');
+  t.equal(await addLearner(store, own('c')), `a=${urlOf('a')},b=${urlOf('b')},c=${urlOf('c')}`);
+  t.strictSame([show(), await listKeys(real)], ['a b? -c?', []]);
+  const exists = `MEMBER_EXISTS: the store still has the member a at ${urlOf('a')}: if that machine is gone, run \`flotilla node remove a\` on a server`;
+  for (const clash of [
+    { ...own('z'), name: 'a' },
+    { ...own('a'), name: 'z' },
+  ])
+    t.equal(await describeFailure(addLearner(store, clash)), exists);
+});
+
+t.test("undoing a join removes only the machine's own learner", async (t) => {
+  const { store, show } = await storeWith('a b? -c?');
+  for (const other of [own('a'), { ...own('b'), name: 'z' }, { ...own('z'), name: 'b' }])
+    await removeLearner(store, other);
+  t.equal(show(), 'a b? -c?');
+  for (const name of ['b', 'c']) await removeLearner(store, own(name));
+  t.equal(show(), 'a');
+});
+
+t.test('only learners that have completed their join and answer are promoted', async (t) => {
+  const cases = {
+    'a b!': 'a b?',
+    'a b! c!': 'a b c',
+    'a b! c?': 'a b? c?',
+    'a b! C!': 'a b? c?',
+    'a b c! d!': 'a b c d?',
+    'a b c d! e! f!': 'a b c d e f?',
+  };
+  for (const [before, after] of Object.entries(cases)) {
+    const { store, show } = await storeWith(before);
+    await promoteLearners(store);
+    t.equal(show(), after, before);
+  }
+  t.equal((await listKeys(real)).length, 1, 'only the remaining learner is still a candidate');
+});
+
+t.test('a member is removed only if the rest of the store keeps its quorum', async (t) => {
+  const unsafe = (why: string) => `REMOVAL_UNSAFE: a can't be removed: ${why}`;
+  const alone = unsafe("it is the store's only voter, and no other server answers");
+  const depends = (who: string) =>
+    unsafe(`the store would depend on ${who} not answer: bring back or remove the dead servers first`);
+  const cases = {
+    'a b c': 'b c',
+    'A b c': 'b c',
+    'b a?': 'b',
+    'a b!': 'b',
+    'a b c d!': 'b c d?',
+    'A b c d E': 'b c d e',
+    a: alone,
+    'a b?': alone,
+    'a B!': alone,
+    'a B c': depends('b, which does'),
+    'A B c': depends('b, which does'),
+    'a b c D E': depends('d, e, which do'),
+  };
+  for (const [before, after] of Object.entries(cases)) {
+    const { store, show } = await storeWith(before);
+    const checked = await describeFailure(checkRemoval(store, 'a'));
+    t.equal(checked === 'no failure' && (await removeMember(store, 'a')) ? show() : checked, after, before);
+  }
+  t.equal(await removeMember((await storeWith('a')).store, 'z'), false);
+  const learner = { isLearner: true } as Member;
+  t.equal(removalProblem(learner, { members: [learner], answering: [] }), undefined);
+});
+
+t.test('a removal whose answer is lost counts only if the member is gone', async (t) => {
+  const { store, cluster } = await storeWith('a b c');
+  const { memberRemove } = cluster;
+  cluster.memberRemove = () => Promise.reject(new OperatingError('ETCD_MEMBER_NOT_FOUND', 'gone'));
+  t.equal(await removeMember(store, 'a'), true);
+  cluster.memberRemove = () => Promise.reject(new OperatingError('CUT', 'no answer'));
+  t.equal(await describeFailure(removeMember(store, 'a')), 'CUT: no answer');
+  cluster.memberRemove = (id) => memberRemove(id).then(() => Promise.reject(new Error('no answer')));
+  t.equal(await removeMember(store, 'a'), true);
+});
+
+t.test('changes of the members take turns', async (t) => {
+  const [{ store }, clock, order] = [await storeWith('a'), createSteppedClock(), [] as string[]];
+  let second: Promise<unknown> | undefined;
+  await withMembersLock(store, async () => {
+    t.strictSame(await listKeys(real), ['/flotilla/members/lock']);
+    second = withMembersLock({ ...store, clock }, () => Promise.resolve(order.push('second')));
+    await Promise.race([clock.asleep(), second]);
+    order.push('first');
+  });
+  await clock.wake();
+  await second;
+  t.strictSame([order, await listKeys(real)], [['first', 'second'], []]);
+});
+
+t.test('the fault tolerance counts only voters', async (t) => {
+  const describe = (voters: number, learners: number) =>
+    faultTolerance(Array.from({ length: voters + learners }, (_, i) => ({ isLearner: i >= voters })));
+  t.equal(describe(2, 0), 'the store has 2 voters, and tolerates no failure until there are three servers');
+  t.equal(describe(3, 1), 'the store has 3 voters and 1 learner, and tolerates the failure of 1 server');
+  t.equal(describe(5, 2), 'the store has 5 voters and 2 learners, and tolerates the failure of 2 servers');
+});
+
+t.test('a server corrects its peer URL, and asks for its promotion once its join is complete', async (t) => {
+  const [{ store, show, cluster }, { state }, clock] = [
+    await storeWith('a b! c?'),
+    createContext(t),
+    createSteppedClock(),
+  ];
+  const options = { name: 'c', peerUrl: urlOf('moved'), stateDirectory: state.root };
+  const { logger, close } = await startKind(t, 'member-upkeep', options, { clock, admin: store });
+  t.equal(await clock.asleep(), 1_000);
+  writeMachineRecord(state, { ...serverRecord, isComplete: false });
+  await clock.step();
+  t.strictSame(
+    [show(), logger.take()],
+    ['a b? c?', [['info', "updated this member's peer URL", { from: urlOf('c'), to: urlOf('moved') }]]],
+  );
+  writeMachineRecord(state, serverRecord);
+  await clock.step();
+  t.equal(show(), 'a b c');
+  cluster.memberList = () => Promise.resolve([]);
+  await clock.step();
+  cluster.memberList = () => Promise.reject(new Error('no leader'));
+  await clock.step();
+  await close();
+  t.strictSame(logger.take(), [['warn', "failed to reconcile this server's member", { reason: 'no leader' }]]);
+});
+
+t.test('only the leading server publishes the members, sorted by name', async (t) => {
+  const [{ store }, api, clock] = [await storeWith('B? a'), createMemoryServer().client(), createSteppedClock()];
+  const expected = [
+    { name: 'a', address: 'a.example', isLearner: false, state: 'leader', lag: 0, errors: [] },
+    { name: 'b', address: 'b.example', isLearner: true, state: 'down', lag: 0, errors: [] },
+  ];
+  t.strictSame(await observeMembers(store), expected);
+  let leader = 2n;
+  const maintenance = { status: () => Promise.resolve({ leader, header: { memberId: 1n } }) };
+  const { logger } = await startKind(
+    t,
+    'store-report',
+    {},
+    { clock, admin: { api, etcd: { ...store.etcd, maintenance } as unknown as EtcdClient } },
+  );
+  t.strictSame([await clock.asleep(), await clock.step(), logger.take()], [1_000, 10_000, []]);
+  leader = 1n;
+  await clock.step();
+  await clock.step();
+  t.match(logger.lines, [['warn', "failed to publish the store's status", { reason: /not found/ }]]);
+  t.equal(logger.lines.length, 1, 'the same failure is logged once');
+  const metadata = { namespace: 'kube-system', name: 'flotilla-status' };
+  await create(api, configMaps, { metadata });
+  await clock.step();
+  t.strictSame(JSON.parse((await api.resource(configMaps).get(metadata)).data?.['members'] ?? ''), expected);
+  t.equal(logger.lines.length, 1);
+});

@@ -1,0 +1,490 @@
+/** The checks of `init` and `join`, and what the commands refuse or undo without a cluster. */
+import { onOwnSystem } from '../support/own-system.ts';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, readdirSync, statSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { hostname } from 'node:os';
+import { systemClock } from '@flotilla/base';
+import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
+import {
+  type FileTable,
+  createDirectory,
+  createFiles,
+  describeFailure,
+  override,
+} from '@flotilla/linux/test/support/bench';
+import { hideProgram, sh } from '@flotilla/linux/test/support/own-machine';
+import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
+import { tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import t, { type Test } from 'tap';
+import { requireRecord } from '../../dist/context.js';
+import { readDatastore, saveDatastore } from '../../dist/datastore.js';
+import { type MachineRequest, leaveCluster, setUpMachine } from '../../dist/index.js';
+import { backUpNow, requireMember, takeBackup } from '../../dist/maintenance/backup.js';
+import { cniPluginsProblem } from '../../dist/requirements.js';
+import { cleanMachine } from '../../dist/set-up/clean.js';
+import * as preflight from '../../dist/set-up/preflight.js';
+import { nodeNameOf, resumedRecord } from '../../dist/set-up/request.js';
+import {
+  type TestContext,
+  contextAt,
+  createContext,
+  createPki,
+  noon,
+  serverRecord,
+  signal,
+  workerRecord,
+} from '../support/bench.ts';
+import { listKeys, startStore } from '../support/store.ts';
+
+const init = { type: 'init', nodeName: 'one', address: 'eth0' } as const;
+const join = { type: 'join', join: { role: 'worker', token: 'a.b', servers: [], caHash: '' } } as const;
+const createPodWait = () => ({ clock: systemClock, report: () => undefined, kill: signal });
+
+/** A machine whose service fails to start. */
+function withService(context: TestContext, onStart: () => unknown = () => undefined) {
+  const start = async (): Promise<void> => {
+    await onStart();
+    throw new Error('the unit is masked');
+  };
+  const done = () => Promise.resolve(undefined);
+  return { ...context, service: { problems: () => [], start, problem: done, remove: done, ended: done } };
+}
+
+function machineWith(t: Test, record: MachineRecord, files = {}): TestContext {
+  const context = createContext(t, files);
+  writeMachineRecord(context.state, record);
+  return context;
+}
+
+async function occupy(t: Test, port: number): Promise<void> {
+  const server = createServer((socket) => socket.destroy()).listen(port, '0.0.0.0');
+  t.teardown(() => once(server.close(), 'close'));
+  await once(server, 'listening');
+}
+
+t.test("a node's name is a DNS name of at most 63 characters", async (t) => {
+  for (const name of ['a', 'web-1', 'a.example.com', '0', 'a'.repeat(63)])
+    t.strictSame(preflight.nameProblems(name), [], name);
+  for (const name of ['', 'Web', '-a', 'a-', 'a..b', 'a_b', 'localhost', 'a'.repeat(64)])
+    t.strictSame(preflight.nameProblems(name), [
+      `"${name}" can't be a node's name: give --node-name a unique one of lower-case letters, digits and "-"`,
+    ]);
+  t.equal(nodeNameOf({}), hostname().toLowerCase());
+});
+
+t.test("a clock must have been set, and be within 30 s of the cluster's", async (t) => {
+  const [advice, newYear] = ['set it, for example with `timedatectl set-ntp true`', Date.parse('2026-01-01T00:00:00Z')];
+  t.strictSame(preflight.clockProblems(newYear - 1), [
+    `this machine's clock shows 2025-12-31T23:59:59.999Z: ${advice}`,
+  ]);
+  t.strictSame([preflight.clockProblems(newYear), preflight.clockProblems(noon, -30_000)], [[], []]);
+  t.strictSame(preflight.clockProblems(noon, -30_600), [
+    `this machine's clock differs from the cluster's by 31 s: ${advice}`,
+  ]);
+});
+
+t.test('the ranges must be large enough and apart', async (t) => {
+  const cases = [
+    ['10.0.0.0/23', '10.1.0.0/27', []],
+    [
+      '10.0.0.0/24',
+      '10.1.0.0/28',
+      [
+        '--pod-cidr 10.0.0.0/24 is not an IPv4 range of /23 or larger',
+        '--service-cidr 10.1.0.0/28 is not an IPv4 range of /27 or larger',
+      ],
+    ],
+    ['fd00::/8', '10.1.0.0/16', ['--pod-cidr fd00::/8 is not an IPv4 range of /23 or larger']],
+    ['10.0.0.0/8', '10.1.0.0/16', ['--pod-cidr 10.0.0.0/8 overlaps --service-cidr 10.1.0.0/16']],
+  ] as const;
+  for (const [podCidr, serviceCidr, problems] of cases)
+    t.strictSame(preflight.settingsProblems({ podCidr, serviceCidr }), problems);
+});
+
+t.test('a state directory must hold nothing that leave would delete', async (t) => {
+  const directoryWith = (files: FileTable) => contextAt(createDirectory(t, files));
+  for (const file of ['pki/ca.crt', 'running.json']) {
+    const { state } = directoryWith({ [file]: '' });
+    t.strictSame(preflight.directoryProblems(state), [
+      `${state.root} holds the state of another cluster: choose another --state-dir, or remove it`,
+    ]);
+  }
+  t.strictSame(preflight.directoryProblems(directoryWith({ 'nodes/': '', 'photos/cat': '' }).state), []);
+  const { state } = directoryWith({ 'nodes/a': '', brain: '', 'kubeconfigs/a': '', 'logs/a': '', kubeconfig: '' });
+  t.strictSame(
+    preflight.directoryProblems(state),
+    ['nodes', 'brain', 'kubeconfigs', 'logs', 'kubeconfig'].map(
+      (name) =>
+        `${state.root}/${name} is not Flotilla's, and \`flotilla leave\` would delete it: choose another --state-dir`,
+    ),
+  );
+});
+
+t.test('each role needs the documented ports', async (t) => {
+  const list = (ports: typeof preflight.memberPorts | ReturnType<typeof preflight.portsOf>) =>
+    ports.map(({ protocol, port, purpose }) => `${port}/${protocol} ${purpose}`);
+  const common = [
+    '6444/tcp the API load balancer',
+    '10250/tcp the kubelet',
+    '4789/udp the pod network (VXLAN)',
+    '10053/udp cluster DNS',
+    '10053/tcp cluster DNS',
+  ];
+  const metrics = ['10249/tcp metrics (proxy)', '9153/tcp metrics (dns)'];
+  t.strictSame(list(preflight.portsOf('worker')), [...common, ...metrics]);
+  t.strictSame(list(preflight.portsOf('server')), [
+    '6443/tcp the API server',
+    ...common,
+    '10080/tcp the ingress controller',
+    '10443/tcp the ingress controller',
+    ...metrics,
+    '10259/tcp metrics (scheduler)',
+    '10257/tcp metrics (controllers)',
+  ]);
+  t.strictSame(list(preflight.memberPorts), ["2379/tcp the store's clients", "2380/tcp the store's peers"]);
+});
+
+t.test('the commands need root and Linux', async (t) => {
+  override(t, process, 'getuid', () => 1000);
+  override(t, process, 'platform', 'linux');
+  const machine = withService(machineWith(t, serverRecord));
+  const confirm = () => Promise.resolve();
+  const commands = [
+    () => setUpMachine(init, machine),
+    () => leaveCluster(machine, { force: true, confirm, createPodWait }),
+    () => requireMember(machine.state),
+    () => backUpNow(machine),
+  ];
+  for (const command of commands)
+    t.equal(await describeFailure(command), 'PREFLIGHT_FAILED: this command needs root: run it with sudo');
+  t.match(await describeFailure(() => requireMember(contextAt('/absent').state)), /^NOT_A_MACHINE/);
+  t.match(
+    await describeFailure(backUpNow(contextAt('/absent'))),
+    /^NOT_A_MACHINE: backups in a repository are for a cluster of `flotilla init`: .*For a local cluster/,
+  );
+  Object.defineProperty(process, 'platform', { value: 'darwin' });
+  t.strictSame(preflight.privilegeProblems(), [
+    'a cluster of machines needs Linux; `flotilla up` runs a local one here',
+  ]);
+});
+
+t.test('a directory without a record, and a copy of one, are refused', async (t) => {
+  t.equal(
+    await describeFailure(() => requireRecord(contextAt('/absent').state)),
+    'NOT_A_MACHINE: this machine is in no cluster of `init` or `join`: /absent has no machine.json. If it was set up with --state-dir, give that again',
+  );
+  const { state } = machineWith(t, serverRecord, { origin: '1@another-machine' });
+  t.match(
+    await describeFailure(() => requireRecord(state)),
+    /^STATE_COPIED: .* is a copy of a machine's state, .*`rm '.*\/origin'` accepts it$/,
+  );
+});
+
+t.test("a datastore's files are copied into the state directory", async (t) => {
+  const { state } = createContext(t, { ca: 'CA', crt: 'CERTIFICATE', key: 'KEY' });
+  const [type, endpoints, own] = ['external', ['https://etcd:2379'], `${state.pki}/datastore`] as const;
+  t.equal(readDatastore(state), undefined);
+  saveDatastore(state, { type, endpoints, tls: undefined });
+  t.strictSame(readDatastore(state), { type, endpoints, tls: undefined });
+  saveDatastore(state, {
+    type,
+    endpoints,
+    tls: { authority: `${state.root}/ca`, certificate: `${state.root}/crt`, key: `${state.root}/key` },
+  });
+  const tls = { authority: `${own}/ca.crt`, certificate: `${own}/client.crt`, key: `${own}/client.key` };
+  t.strictSame(readDatastore(state), { type, endpoints, tls });
+  t.strictSame(
+    Object.values(tls).map((file) => readFileSync(file, 'utf8')),
+    ['CA', 'CERTIFICATE', 'KEY'],
+  );
+  t.equal(statSync(own).mode & 0o777, 0o700);
+});
+
+t.test('init names all problems of the machine at once, and changes nothing', onOwnSystem, async (t) => {
+  await occupy(t, 2379);
+  const udp = createSocket('udp4').bind(4789);
+  t.teardown(() => udp.close());
+  await once(udp, 'listening');
+  const machine = withService(contextAt('/var/lib/new'));
+  t.match((await describeFailure(setUpMachine({ ...init, nodeName: 'A' }, machine))).split('\n'), [
+    /^PREFLIGHT_FAILED: "A" can't be a node's name/,
+    'UDP port 4789, for the pod network (VXLAN), is in use: `ss -lnp --udp sport = 4789` shows by what',
+    "TCP port 2379, for the store's clients, is in use: `ss -lnp --tcp sport = 2379` shows by what",
+  ]);
+  t.strictSame(await preflight.storeReachProblems('192.0.2.1'), [
+    "TCP port 2380 of 192.0.2.1 can't be reached (ECONNREFUSED): open it between servers",
+  ]);
+  hideProgram(t, 'nft');
+  hideProgram(t, 'bridge');
+  t.equal(
+    await describeFailure(setUpMachine(init, machine)),
+    'PREFLIGHT_FAILED: programs are missing: install iproute2, nftables',
+  );
+  t.notOk(existsSync('/var/lib/new'));
+});
+
+t.test('init refuses ranges that hide a network, and a containerd that does not answer', onOwnSystem, async (t) => {
+  const machine = withService(contextAt('/var/lib/new'));
+  t.equal(
+    await describeFailure(setUpMachine({ ...init, serviceCidr: '192.0.2.0/24' }, machine)),
+    "PREFLIGHT_FAILED: the Service range 192.0.2.0/24 overlaps this machine's network 192.0.2.0/24 on eth0: choose another with --pod-cidr or --service-cidr",
+  );
+  const runtime = { type: 'containerd', endpoint: 'unix:///run/absent.sock' } as const;
+  t.match(
+    await describeFailure(setUpMachine({ ...init, runtime }, machine)),
+    /^PREFLIGHT_FAILED: --runtime containerd: containerd does not answer/,
+  );
+});
+
+t.test('containerd needs three CNI plugins in one directory', onOwnSystem, async (t) => {
+  sh('for place in /opt /usr/lib/cni /usr/libexec/cni; do [ ! -d $place ] || mount -t tmpfs none $place; done');
+  createFiles('/opt/cni/bin', { ptp: '', loopback: '' });
+  t.equal(
+    cniPluginsProblem(),
+    'containerd needs the CNI plugins ptp, host-local, loopback in one of /opt/cni/bin, /usr/lib/cni, /usr/libexec/cni: install the package containernetworking-plugins',
+  );
+  createFiles('/opt/cni/bin', { 'host-local': '' });
+  t.equal(cniPluginsProblem(), undefined);
+});
+
+t.test('an interrupted init is undone', onOwnSystem, async (t) => {
+  const [context, interrupt] = [contextAt('/var/lib/new'), new AbortController()];
+  const machine = { ...withService(context, () => interrupt.abort()), signal: interrupt.signal };
+  t.equal(
+    await describeFailure(setUpMachine(init, machine)),
+    'SET_UP_FAILED: init was interrupted\nAll changes were undone.',
+  );
+  t.strictSame([context.said().at(-1), existsSync('/var/lib/new')], ['interrupted; undoing all changes', false]);
+});
+
+t.test(
+  'init uses only an etcd without a cluster, and a failure removes only what it wrote there',
+  onOwnSystem,
+  async (t) => {
+    const etcd = await startStore(t);
+    await occupy(t, 2379);
+    const request = { ...init, datastore: { type: 'external', endpoints: etcd.endpoints, tls: undefined } } as const;
+    const write = async () =>
+      await Promise.all(['/registry/pods/a', '/flotilla/elections/a', '/other'].map((key) => etcd.kv.put({ key })));
+    const machine = withService(contextAt('/var/lib/new'), write);
+    t.equal(
+      await describeFailure(setUpMachine(request, machine)),
+      'SET_UP_FAILED: the unit is masked\nAll changes were undone.',
+    );
+    t.strictSame(await listKeys(etcd), ['/other']);
+    await write();
+    t.equal(
+      await describeFailure(setUpMachine(request, machine)),
+      `PREFLIGHT_FAILED: --datastore-endpoint ${etcd.endpoints.join()} holds a cluster already: join that one, or delete the keys below /registry/`,
+    );
+    const unreadable = {
+      ...request,
+      datastore: { ...request.datastore, tls: { authority: '/absent', certificate: undefined, key: undefined } },
+    };
+    t.match(await describeFailure(setUpMachine(unreadable, machine)), /can't be used: ENOENT/);
+  },
+);
+
+t.test('only the command that was killed resumes a set-up', onOwnSystem, async (t) => {
+  const cases: readonly [Partial<MachineRecord>, MachineRequest, string][] = [
+    [{}, join, 'init'],
+    [{ origin: 'join' }, init, 'join'],
+    [{ backupId: 'a' }, init, 'restore'],
+  ];
+  for (const [fields, request, command] of cases) {
+    const machine = withService(machineWith(t, { ...serverRecord, isComplete: false, ...fields }));
+    t.equal(
+      await describeFailure(setUpMachine(request, machine)),
+      `PREFLIGHT_FAILED: \`flotilla ${command}\` has not finished here: run it again, or undo it with \`flotilla leave\``,
+    );
+  }
+  const vxlan = createSocket('udp4').bind(4789);
+  t.teardown(() => vxlan.close());
+  const machine = withService(machineWith(t, { ...serverRecord, isComplete: false }, { 'pki/ca.crt': '' }));
+  t.match(await describeFailure(setUpMachine(init, machine)), /^SET_UP_FAILED: the unit is masked/);
+  t.strictSame(machine.said(), ['resuming the init that did not finish', 'failed; undoing all changes']);
+});
+
+t.test('a repeated command may change the address and the names, and nothing else', onOwnSystem, async (t) => {
+  const changed = {
+    type: 'init',
+    nodeName: 'two',
+    runtime: { type: 'containerd', endpoint: '' },
+    podCidr: '10.1.0.0/16',
+    serviceCidr: '10.2.0.0/16',
+  } as const;
+  const differences = [
+    '--node-name one, not two',
+    '--runtime sandbox, not containerd',
+    '--pod-cidr 10.244.0.0/16, not 10.1.0.0/16',
+    '--service-cidr 10.96.0.0/12, not 10.2.0.0/16',
+  ];
+  t.equal(
+    await describeFailure(resumedRecord(serverRecord, changed)),
+    `PREFLIGHT_FAILED: ${differences.map((text) => `this machine is set up with ${text}: \`flotilla leave\` first`).join('\n')}`,
+  );
+  t.equal(
+    await describeFailure(resumedRecord(serverRecord, join)),
+    'PREFLIGHT_FAILED: this machine is already server one of a cluster: run the command on the new machine, or, to make this one a worker, `flotilla leave` first',
+  );
+  const second = { ...serverRecord, address: '192.0.2.2' };
+  for (const address of [undefined, 'eth0', '192.0.2.2', '198.51.100.1'])
+    t.strictSame(await resumedRecord(second, { type: 'init', address }), second);
+  const moved = { ...serverRecord, initialCluster: 'one=https://192.0.2.1:2380' };
+  t.strictSame(await resumedRecord(second, { type: 'init', address: '192.0.2.1' }), moved);
+  t.strictSame(await resumedRecord({ ...second, interface: 'wlan0' }, { type: 'init', address: 'eth0' }), moved);
+});
+
+t.test(
+  'a machine resumes without its cluster, unless its member was removed or its service fails',
+  onOwnSystem,
+  async (t) => {
+    const context = machineWith(t, serverRecord);
+    await createPki(context.state.pki);
+    const service = { ...withService(context).service, start: () => Promise.resolve() };
+    t.equal((await setUpMachine(init, { ...context, service })).joinString, undefined);
+    t.match(context.said(), [
+      'resuming server one',
+      /^gave up after 120 s: .*; Flotilla keeps running/,
+      'no token was created (no API server is ready (tried 192.0.2.1:6443)); `flotilla token create` makes one',
+    ]);
+    const problem = () => Promise.resolve('the unit has failed');
+    t.equal(
+      await describeFailure(setUpMachine(init, { ...context, service: { ...service, problem } })),
+      'COMPONENT_FAILED: the unit has failed',
+    );
+    createFiles(context.state.root, { 'brain/one/removed': '' });
+    t.match(
+      await describeFailure(setUpMachine(init, { ...context, service })),
+      /^PREFLIGHT_FAILED: this server was removed from its cluster/,
+    );
+  },
+);
+
+t.test(
+  'a machine that reaches no server leaves only by force, after a question about the claims on its disk',
+  onOwnSystem,
+  async (t) => {
+    const volumes = {
+      'volumes/pvc-2_shop_db/': '',
+      'volumes/pvc-2_0a1b_shop_db/': '',
+      'volumes/pvc-3_blog_media/': '',
+      'volumes/lost+found/': '',
+    };
+    const context = machineWith(t, workerRecord, {
+      ...volumes,
+      'api-servers.json': '["192.0.2.2:6443"]',
+      'nodes/one/pki/kubelet-client-current.pem': '',
+      notes: '',
+    });
+    await createPki(context.state.pki);
+    const warnings: string[] = [];
+    const leave = (force: boolean) =>
+      leaveCluster(context, { force, createPodWait, confirm: (text) => Promise.resolve(void warnings.push(text)) });
+    const reason = 'no API server is ready (tried 192.0.2.2:6443)';
+    t.equal(
+      await describeFailure(leave(false)),
+      `CLUSTER_UNREACHABLE: ${reason}: --force cleans this machine without telling the cluster`,
+    );
+    await leave(true);
+    t.strictSame(
+      warnings.map((text) => text.split('\n').slice(1, -2)),
+      [['  blog/media', '  shop/db']],
+    );
+    t.equal(
+      context.said()[0],
+      `The cluster still lists this machine (${reason}): run \`flotilla node remove one\` on a server.`,
+    );
+    t.strictSame(readdirSync(context.state.root), ['notes', 'volumes']);
+  },
+);
+
+t.test('leave undoes a set-up that was killed, and says what is left', onOwnSystem, async (t) => {
+  const options = { force: false, createPodWait, confirm: () => Promise.resolve() };
+  const cases = [
+    [workerRecord, {}, /^$/],
+    [workerRecord, { 'nodes/one/pki/kubelet-client-current.pem': '' }, /^The cluster still lists this machine/],
+    [serverRecord, { 'pki/datastore.json': '{' }, /^The datastore was not emptied: .*JSON.*\.$/],
+  ] as const;
+  for (const [record, files, said] of cases) {
+    const context = machineWith(t, { ...record, isComplete: false }, files);
+    await leaveCluster(context, options);
+    t.match(context.said().join(), said);
+    t.notOk(existsSync(context.state.root));
+  }
+});
+
+t.test("cleaning unmounts volumes first, so that the user's files stay", onOwnSystem, async (t) => {
+  const runtime = { type: 'containerd', endpoint: 'unix:///run/absent.sock' } as const;
+  const context = createContext(t, {
+    'kubeconfigs/node': '',
+    'nodes/one/csi-volumes/': '',
+    'nodes/one/mount/': '',
+    'volumes/': '',
+    'restore.json': '',
+  });
+  createFiles('/', {
+    'run/user-files/photo': '',
+    'run/flotilla/policies-loaded': '',
+    'var/lib/kubelet/pods/a/': '',
+    'var/lib/kubelet/plugins/a/': '',
+  });
+  sh(
+    `for place in ${context.state.node('one')}/mount /var/lib/kubelet/pods/a /var/lib/kubelet/plugins/a; do mount --bind /run/user-files $place; done`,
+  );
+  await cleanMachine(context, { ...serverRecord, runtime });
+  t.match(context.said().join('\n'), /^its pods were not removed, because containerd does not answer.*$/);
+  const paths = [
+    '/run/user-files/photo',
+    context.state.root,
+    '/run/flotilla',
+    '/var/lib/kubelet/pods/a/photo',
+    '/var/lib/kubelet/plugins/a/photo',
+  ];
+  t.strictSame(paths.filter(existsSync), ['/run/user-files/photo']);
+});
+
+t.test('cleaning keeps the images that were loaded here, and removes an empty image store', onOwnSystem, async (t) => {
+  override(t, process.env, 'XDG_DATA_HOME', '/var/lib');
+  const [context, directory] = [contextAt('/var/lib/flotilla'), defaultImageDirectory()];
+  mkdirSync(directory, { recursive: true });
+  await cleanMachine(createContext(t), serverRecord);
+  t.ok(existsSync(directory), 'the store of another state directory stays');
+  await cleanMachine(context, serverRecord);
+  t.notOk(existsSync('/var/lib/flotilla'));
+  const library = openImageLibrary({ directory, clock: systemClock });
+  await writeImageArchive('/run/image.tar', [
+    { name: 'app:1', layers: [await tarOf([{ name: 'file', text: 'app' }])] },
+  ]);
+  await library.load('/run/image.tar');
+  await library.close();
+  await cleanMachine(context, serverRecord);
+  t.strictSame(context.said(), ['the images in /var/lib/flotilla/images are kept: `flotilla image rm` removes them']);
+});
+
+t.test(
+  'backups are refused on a worker and for a file that exists, before the passphrase is asked for',
+  onOwnSystem,
+  async (t) => {
+    const passphrase = () => Promise.reject(new Error('asked'));
+    const server = machineWith(t, serverRecord, { 'pki/datastore.json': '{"endpoints":[]}' });
+    t.equal(
+      await describeFailure(takeBackup('/run/new', passphrase, machineWith(t, workerRecord))),
+      'NOT_A_SERVER: this machine is a worker: run this on a server',
+    );
+    t.equal(
+      await describeFailure(takeBackup('/run', passphrase, server)),
+      'PREFLIGHT_FAILED: /run exists: choose another name',
+    );
+    t.equal(
+      await describeFailure(takeBackup('/absent/new', passphrase, server)),
+      'PREFLIGHT_FAILED: the directory of /absent/new does not exist',
+    );
+    t.equal(
+      await describeFailure(() => requireMember(server.state)),
+      "EXTERNAL_DATASTORE: this cluster is stored in an existing etcd: its snapshots and its recovery are up to that etcd's own tools; `flotilla backup` works",
+    );
+  },
+);

@@ -1,0 +1,183 @@
+/** State directories, clocks, API objects and components, for the tests that need no cluster. */
+import { type KubeObject, type Node, nodes } from '@flotilla/api';
+import type { ApiClient, ResourceType } from '@flotilla/api-client';
+import { type Clock, systemClock } from '@flotilla/base';
+import {
+  type AdminClients,
+  type MachineRecord,
+  ensureClusterCertificates,
+  loadComponent,
+  makeStateDirectory,
+  startComponent,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
+import {
+  type FileTable,
+  createDirectory,
+  createFiles,
+  createRecordingLogger,
+  until,
+} from '@flotilla/linux/test/support/bench';
+import type { Test } from 'tap';
+import type { MachineContext } from '../../dist/context.js';
+import { machineCatalog } from '../../dist/plan/catalog.js';
+
+export const signal: AbortSignal = new AbortController().signal;
+export const noon = Date.parse('2026-06-01T12:00:00Z');
+export const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
+
+export const serverRecord: MachineRecord = {
+  role: 'server',
+  origin: 'init',
+  isComplete: true,
+  nodeName: 'one',
+  address: '192.0.2.1',
+  interface: 'eth0',
+  tlsSans: [],
+  runtime: { type: 'sandbox' },
+  settings: { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' },
+};
+export const workerRecord: MachineRecord = { ...serverRecord, role: 'worker', origin: 'join' };
+
+/**
+ * A pause of up to a second ends as soon as `isIdle` resolves, and counts as ten. So a command that polls in vain gives up at once.
+ * Longer timers are real.
+ */
+export function createHurriedClock(isIdle: () => Promise<unknown> = () => Promise.resolve()): Clock {
+  let nowMs = 0;
+  return {
+    ...systemClock,
+    monotonicMs: () => nowMs,
+    after(delayMs, callback) {
+      if (delayMs > 1_000) return systemClock.after(delayMs, callback);
+      let isCancelled = false;
+      const fire = (): void => {
+        nowMs += 10_000;
+        if (!isCancelled) callback();
+      };
+      void isIdle().then(() => setTimeout(fire, 2));
+      return { cancel: () => void (isCancelled = true) };
+    },
+  };
+}
+
+export interface SteppedClock extends Clock {
+  /** Waits until the code under test pauses, and returns the length of the pause. */
+  asleep(): Promise<number>;
+  /** Ends the present pause. */
+  wake(): Promise<void>;
+  /** Ends the present pause, and returns the length of the next one. */
+  step(): Promise<number>;
+}
+
+/** A clock for a loop that does I/O between its pauses. */
+export function createSteppedClock(startMs = noon): SteppedClock {
+  const timers = new Set<{ readonly delayMs: number; readonly callback: () => void }>();
+  let nowMs = 0;
+  const asleep = (): Promise<number> => until(() => timers.size > 0).then(() => [...timers][0]?.delayMs ?? NaN);
+  const wake = async (): Promise<void> => {
+    nowMs += await asleep();
+    const due = [...timers];
+    timers.clear();
+    for (const { callback } of due) callback();
+  };
+  return {
+    ...systemClock,
+    wallMs: () => startMs + nowMs,
+    monotonicMs: () => nowMs,
+    after(delayMs, callback) {
+      const timer = { delayMs, callback };
+      timers.add(timer);
+      return { cancel: () => void timers.delete(timer) };
+    },
+    asleep,
+    wake,
+    step: () => wake().then(asleep),
+  };
+}
+
+export interface TestContext extends MachineContext {
+  /** Returns what was reported since the last call. */
+  readonly said: () => string[];
+}
+
+export function contextAt(root: string, clock = createHurriedClock()): TestContext {
+  const reports: string[] = [];
+  const report = (text: string): void => void reports.push(text);
+  return { state: stateDirectoryAt(root), clock, signal, env: {}, report, said: () => reports.splice(0) };
+}
+
+export function createContext(t: Test, files: FileTable = {}): TestContext {
+  const context = contextAt(createDirectory(t));
+  makeStateDirectory(context.state);
+  createFiles(context.state.root, files);
+  return context;
+}
+
+/** Gives a state directory a CA, and a serving certificate with the further names for each id. */
+export async function createPki(
+  directory: string,
+  names: Record<string, readonly string[]> = { api: [] },
+): Promise<void> {
+  const specs = Object.entries(names).map(([id, hosts]) => ({
+    id,
+    subject: { commonName: id },
+    purpose: { type: 'server', hosts: ['kubernetes.default.svc', '127.0.0.1', ...hosts] } as const,
+  }));
+  await ensureClusterCertificates({ directory, clusterName: 'flotilla', specs, nowMs: Date.now() });
+}
+
+export function create<T extends KubeObject>(api: ApiClient, type: ResourceType<T>, object: object): Promise<T> {
+  const apiVersion = type.group === '' ? type.version : `${type.group}/${type.version}`;
+  return api.resource(type).create({ apiVersion, kind: type.kind, ...object } as T);
+}
+
+export const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
+
+export interface NodeFacts {
+  readonly address?: string;
+  readonly ready?: 'True' | 'False' | 'Unknown';
+  readonly version?: string;
+  readonly kubeletPort?: number;
+  readonly labels?: Record<string, string>;
+  readonly annotations?: Record<string, string>;
+}
+
+export function nodeWith(name: string, facts: NodeFacts = {}): Node {
+  const { address = '192.0.2.1', ready = 'True', version = 'v1.0.0', kubeletPort = 10250, ...metadata } = facts;
+  const status = {
+    addresses: [
+      { type: 'ExternalIP', address: '203.0.113.1' },
+      { type: 'InternalIP', address },
+    ],
+    conditions: [{ type: 'Ready', status: ready, message: 'the runtime is down' }],
+    daemonEndpoints: { kubeletEndpoint: { Port: kubeletPort } },
+    nodeInfo: { kubeletVersion: version },
+  };
+  return { apiVersion: 'v1', kind: 'Node', metadata: { name, ...metadata }, spec: {}, status } as unknown as Node;
+}
+
+export function addNode(api: ApiClient, name: string, facts?: NodeFacts): Promise<Node> {
+  return api.resource(nodes).create(nodeWith(name, facts));
+}
+
+export async function setReady(api: ApiClient, name: string, status: 'True' | 'False'): Promise<void> {
+  const patch = merge({ status: { conditions: [{ type: 'Ready', status }] } });
+  await api.resource(nodes).patch({ name }, patch, { subresource: 'status' });
+}
+
+interface Surroundings {
+  readonly clock: Clock;
+  readonly admin?: Partial<AdminClients>;
+  readonly env?: MachineContext['env'];
+}
+
+/** Starts a component of the machine's catalog until the test ends. */
+export async function startKind(t: Test, kind: string, options: object, { clock, admin, env = {} }: Surroundings) {
+  const logger = createRecordingLogger();
+  const context = { env, clock, logger: () => logger, shared: { admin: admin as AdminClients } };
+  const started = await startComponent(await loadComponent(machineCatalog, kind), { options, argv: [] }, context);
+  const close = async (): Promise<void> => await started.close?.();
+  t.teardown(close);
+  return { logger, close };
+}

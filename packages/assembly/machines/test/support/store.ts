@@ -1,0 +1,18 @@
+/** A store of one member, in memory. */
+import { startBrain } from '@flotilla/brain/embedded';
+import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import type { Test } from 'tap';
+
+export async function startStore(t: Test): Promise<EtcdClient> {
+  const brain = await startBrain({});
+  const etcd = createEtcdClient({ endpoints: brain.endpoints });
+  t.teardown(async () => {
+    etcd.close();
+    await brain.close();
+  });
+  return etcd;
+}
+
+export async function listKeys(etcd: EtcdClient, prefix = '/'): Promise<readonly string[]> {
+  return (await etcd.kv.range(prefixRange(prefix))).kvs.map(({ key }) => Buffer.from(key).toString());
+}

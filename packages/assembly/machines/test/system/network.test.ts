@@ -1,0 +1,126 @@
+/** A machine's addresses and routes, and the check of its pod network. */
+import { onOwnSystem } from '../support/own-system.ts';
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { systemClock } from '@flotilla/base';
+import { createFiles, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { sh } from '@flotilla/linux/test/support/own-machine';
+import t from 'tap';
+import { chooseAddress, overlappingRanges, presentAddress } from '../../dist/system/addresses.js';
+import { checkPodNetwork } from '../../dist/system/pod-network.js';
+import { type NodeFacts, nodeWith, signal } from '../support/bench.ts';
+
+const choose = (given?: string, peer?: string) => chooseAddress({ given, peer });
+const [wired, wireless] = [
+  { address: '192.0.2.1', interface: 'eth0' },
+  { address: '198.51.100.1', interface: 'peer0' },
+];
+
+t.test('the address is the given one, the one that leads to the cluster, or the only one', onOwnSystem, async (t) => {
+  sh('ip address flush dev eth0');
+  const noRoute = 'ADDRESS_UNKNOWN: this machine has no default route that tells which interface to use';
+  t.equal(await describeFailure(choose()), `${noRoute}: it has no IPv4 address besides loopback`);
+  sh('ip address add 192.0.2.1/24 dev eth0');
+  t.strictSame(await choose(), { ...wired, why: 'the only one' });
+  sh('ip address add 198.51.100.1/24 dev peer0');
+  t.match(
+    await describeFailure(choose()),
+    new RegExp(`^${noRoute}: give --address one of [\\d.]+ \\(\\w+\\), [\\d.]+ \\(\\w+\\)$`),
+  );
+  t.match(
+    await describeFailure(choose('wlan0')),
+    /^ADDRESS_UNKNOWN: --address wlan0 is not an address or interface of this machine: give/,
+  );
+  for (const given of ['eth0', '192.0.2.1']) t.strictSame(await choose(given), { ...wired, why: 'as --address says' });
+  sh('ip route add default via 192.0.2.254; ip address add 203.0.113.1/24 dev peer0');
+  t.strictSame(await choose(), { ...wired, why: 'which has the default route' });
+  t.strictSame(await choose(undefined, '203.0.113.9'), {
+    address: '203.0.113.1',
+    interface: 'peer0',
+    why: 'which leads to 203.0.113.9',
+  });
+});
+
+t.test('a machine follows its address, and leaves its interface only when that is gone', onOwnSystem, async (t) => {
+  t.strictSame(await presentAddress({ ...wireless, interface: 'eth0' }), wireless);
+  t.strictSame(await presentAddress({ address: '10.0.0.1', interface: 'peer0' }), wireless);
+  t.equal(await presentAddress({ address: '10.0.0.1', interface: 'lo' }), undefined);
+  t.strictSame(await presentAddress({ address: '10.0.0.1', interface: 'gone0' }), wired);
+});
+
+t.test(
+  'a range must not hide a route or an address, except a wider route through a gateway',
+  onOwnSystem,
+  async (t) => {
+    sh(
+      'ip route add 10.0.0.0/8 via 192.0.2.254; ip route add 172.16.0.0/12 dev eth0; ip route add blackhole 100.64.0.0/24; ip address add 100.65.0.1/32 dev eth0',
+    );
+    const cases = [
+      ['10.244.0.0/16', undefined],
+      ['10.0.0.0/8', '10.0.0.0/8 on eth0'],
+      ['172.20.0.0/16', '172.16.0.0/12 on eth0'],
+      ['100.64.0.0/16', '100.64.0.0/24'],
+      ['100.65.0.0/16', '100.65.0.1 on eth0'],
+    ] as const;
+    for (const [podCidr, network] of cases) {
+      const expected =
+        network === undefined ? [] : [`the pod range ${podCidr} overlaps this machine's network ${network}`];
+      t.strictSame(await overlappingRanges({ podCidr, serviceCidr: '10.96.0.0/12' }), expected);
+    }
+  },
+);
+
+t.test("the pod network is checked against Flotilla's other Ready nodes", onOwnSystem, async (t) => {
+  const node = (name: string, range: string, facts: NodeFacts = {}) => ({
+    ...nodeWith(name, { version: 'v1.0.0+flotilla', ...facts }),
+    spec: { podCIDRs: [range] },
+  });
+  // In the probe namespace, loopback answers and every other address is unreachable.
+  sh('ip netns add flotilla-probe; ip -n flotilla-probe link set lo up');
+  const ignored = [
+    node('own', '10.1.0.0/24'),
+    node('down', '10.2.0.0/24', { ready: 'False' }),
+    node('kubeadm', '10.3.0.0/24', { version: 'v1.0.0' }),
+  ];
+  let [items, calls] = [ignored, 0];
+  const server = createServer((_, response) => {
+    response.writeHead(calls++ === 0 ? 403 : 200, { 'content-type': 'application/json' });
+    response.end(JSON.stringify({ kind: 'NodeList', apiVersion: 'v1', metadata: { resourceVersion: '1' }, items }));
+  }).listen(8080, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const kubeconfig = '/run/kubeconfig';
+  const [clusters, users] = [[{ name: 'a', cluster: { server: 'http://127.0.0.1:8080' } }], [{ name: 'a', user: {} }]];
+  writeFileSync(
+    kubeconfig,
+    JSON.stringify({
+      clusters,
+      users,
+      contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
+      'current-context': 'a',
+    }),
+  );
+  let nowMs = 0;
+  override(t, systemClock, 'monotonicMs', () => (nowMs += 4_000));
+  const check = () => checkPodNetwork({ kubeconfig, nodeName: 'own', signal });
+
+  t.equal(await check(), 'no other node is Ready, so the pod network was not checked');
+  items = [...ignored, node('a', '127.0.1.0/24'), node('b', '127.0.2.0/24')];
+  t.equal(await check(), 'pods reach the pods of a, b');
+  items = [
+    ...items,
+    node('c', '10.4.0.0/24', { address: '192.0.2.7' }),
+    node('d', '10.5.0.0/24', { address: '192.0.2.8' }),
+  ];
+  t.equal(
+    await describeFailure(check()),
+    'POD_NETWORK_BLOCKED: pods on own do not reach pods on c (192.0.2.7), d (192.0.2.8): open UDP port 4789 (VXLAN) between the machines, in both directions',
+  );
+  createFiles('/etc/cni/net.d', { '05-cilium.conflist': '{}' });
+  t.equal(
+    await check(),
+    'the pod network is left to the CNI plugins of /etc/cni/net.d/05-cilium.conflist, and was not checked',
+  );
+  rmSync('/etc/cni', { recursive: true });
+});

@@ -1,0 +1,235 @@
+/** How a machine chooses a server, and what it makes of the answers that only a failing one gives. */
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { configMaps, endpointSlices, secrets } from '@flotilla/api';
+import { createMemoryServer } from '@flotilla/api-client';
+import { systemClock } from '@flotilla/base';
+import { certificateFiles, rememberApiServers } from '@flotilla/cluster';
+import { describeFailure, override } from '@flotilla/linux/test/support/bench';
+import t, { type Test } from 'tap';
+import { openApiProbe } from '../../dist/clients/api-probe.js';
+import { findServer } from '../../dist/clients/clients.js';
+import { clusterInfoKubeconfig } from '../../dist/trust/cluster-info.js';
+import { fetchClusterKeys } from '../../dist/trust/cluster-keys.js';
+import { discoverCluster } from '../../dist/trust/discovery.js';
+import { beginGeneration, generationIn, newestGeneration, ownGeneration } from '../../dist/trust/generation.js';
+import { httpsCall } from '../../dist/trust/https-call.js';
+import { parseJoinString } from '../../dist/trust/join-string.js';
+import { checkJoinable, createJoinString, listTokens, revokeToken } from '../../dist/trust/tokens.js';
+import {
+  create,
+  createContext,
+  createPki,
+  createSteppedClock,
+  hour,
+  minute,
+  noon,
+  signal,
+  startKind,
+  workerRecord,
+} from '../support/bench.ts';
+
+const context = createContext(t);
+const { state } = context;
+await createPki(state.pki, { old: [], restored: ['7.generation.flotilla.internal'] });
+const authority = readFileSync(`${state.pki}/ca.crt`, 'utf8');
+
+/** Starts a server whose answer the test can change. */
+async function serve(t: Test, status: number, id = 'old') {
+  const [{ certificate, key }, answer] = [
+    certificateFiles(state.pki, id),
+    { status, body: '{"message":"no"}', type: 'application/json; charset=utf-8' },
+  ];
+  const server = createServer({ cert: readFileSync(certificate), key: readFileSync(key) }, (_, response) =>
+    response
+      .writeHead(answer.status, { 'content-type': answer.type, date: new Date(noon).toUTCString() })
+      .end(answer.body),
+  );
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, answer };
+}
+
+t.test('the balancer stays with its server while no other is ready, and probes faster after a failure', async (t) => {
+  const [own, other, clock] = [await serve(t, 200), await serve(t, 503), createSteppedClock()];
+  writeFileSync(state.apiServers, JSON.stringify([other.address]));
+  const { logger } = await startKind(
+    t,
+    'loopback-balancer',
+    { port: 0, stateDirectory: state.root, own: own.address, probePeriodMs: 900 },
+    { clock },
+  );
+  t.ok((await clock.asleep()) !== 1_000);
+  own.answer.status = 503;
+  t.strictSame([await clock.step(), logger.take()], [1_000, []]);
+  other.answer.status = 200;
+  t.strictSame(
+    [await clock.step(), logger.take()],
+    [1_000, [['info', 'switched to another API server', { from: own.address, to: other.address }]]],
+  );
+  t.strictSame([await clock.step(), logger.take()], [1_000, []]);
+});
+
+t.test('a command finds a ready server, and never returns to one from before a restore', async (t) => {
+  const [unready, old, restored] = [await serve(t, 503), await serve(t, 200), await serve(t, 200, 'restored')];
+  writeFileSync(state.apiServers, JSON.stringify([unready.address, old.address]));
+  t.equal(await findServer(context, workerRecord), old.address);
+  const probe = openApiProbe(state, 60_000);
+  t.teardown(() => probe.close());
+  t.strictSame(
+    [
+      probe.isCurrent(old.address),
+      await probe.isReady(restored.address),
+      await probe.isReady(old.address),
+      probe.isCurrent('unknown:1'),
+    ],
+    [true, true, false, false],
+  );
+  const startMs = context.clock.monotonicMs();
+  t.equal(
+    await describeFailure(findServer(context, workerRecord)),
+    `CLUSTER_UNREACHABLE: no API server is ready (tried ${unready.address}, ${old.address})`,
+  );
+  t.equal(context.clock.monotonicMs() - startMs, 30_000, 'it pauses three times');
+  rememberApiServers(state.apiServers, [restored.address]);
+  t.equal(await findServer(context, workerRecord), restored.address);
+});
+
+t.test('a new generation is later than every one that the machine has seen', async (t) => {
+  const { state } = createContext(t, { generation: '50\n' });
+  t.strictSame([ownGeneration(state), newestGeneration(state)], [0, 50]);
+  await beginGeneration(state, 20_000);
+  t.equal(ownGeneration(state), 51);
+  await beginGeneration(state, 99_999);
+  t.strictSame([ownGeneration(state), newestGeneration(state)], [99, 99]);
+  const names = [
+    undefined,
+    'DNS:12.generation.flotilla.internal',
+    'DNS:a, DNS:12.generation.flotilla.internal, DNS:b',
+    'DNS:12.generation.flotilla.internal.evil',
+  ];
+  t.strictSame(
+    names.map((one) => generationIn(one)),
+    [0, 12, 12, 0],
+  );
+});
+
+t.test("a server's refusal of the keys is explained", async (t) => {
+  const { address, answer } = await serve(t, 200);
+  const [server, join] = [
+    `https://${address}`,
+    { role: 'server', token: 'a.b', servers: [address], caHash: '' } as const,
+  ];
+  const cases = {
+    401: 'TOKEN_REJECTED: the token has expired, was revoked, or is mistyped: run `flotilla token create` on a server for a new one',
+    403: 'TOKEN_REJECTED: no; a server token admits one machine: run `flotilla token create --role server` for another',
+    409: 'NODE_NAME_TAKEN: the node name "a" is taken: choose another with --node-name, or, if that machine is gone, run `flotilla node remove a` on a server',
+    500: `KEYS_UNAVAILABLE: ${server} answers 500: no`,
+  };
+  const fetchInto = (into: typeof state) =>
+    describeFailure(fetchClusterKeys({ server, authority, join, nodeName: 'a', state: into, signal }));
+  for (const [status, expected] of Object.entries(cases)) {
+    answer.status = Number(status);
+    t.equal(await fetchInto(createContext(t).state), expected);
+  }
+  t.equal(await fetchInto(state), 'no failure', 'a server that has the keys does not ask');
+  t.match(await fetchInto(createContext(t, { 'pki/ca.key': '', 'pki/ca.crt': 'another' }).state), /^KEYS_UNAVAILABLE/);
+  for (const changes of [{ body: '[1]' }, { body: 'text', type: 'text/plain' }]) {
+    Object.assign(answer, changes);
+    t.strictSame(await httpsCall({ url: server, authority, signal }), { status: 500, dateMs: noon, body: {} });
+  }
+});
+
+t.test('a failed discovery gives the reason for each server', async (t) => {
+  const [failing, foreign] = [await serve(t, 503), await serve(t, 200)];
+  const join = {
+    role: 'worker',
+    token: 'a.b',
+    servers: [failing.address, foreign.address, '127.0.0.1:1'],
+    caHash: '',
+  } as const;
+  t.strictSame((await describeFailure(discoverCluster(join, { signal }))).split('\n  '), [
+    'DISCOVERY_FAILED: no server of the cluster could be reached and verified:',
+    `${failing.address}: it answers 503 for the ConfigMap kube-public/cluster-info`,
+    `${foreign.address}: its CA does not match the join string's hash: it belongs to another cluster, or the string is mistyped`,
+    '127.0.0.1:1: connect ECONNREFUSED 127.0.0.1:1; check that Flotilla runs there, and that no firewall rejects this TCP port',
+  ]);
+  t.match(
+    await describeFailure(discoverCluster(join, { signal: AbortSignal.abort(new Error('interrupted')) })),
+    /: interrupted$/,
+  );
+});
+
+t.test('a join string has nothing before or after it, and only valid servers', async (t) => {
+  const text = `flotilla-server:abcdef.${'0'.repeat(32)}@a:1,b:2/sha256:${'f'.repeat(64)}`;
+  t.strictSame(parseJoinString(` ${text}\n`).servers, ['a:1', 'b:2']);
+  for (const damaged of [`x${text}`, `${text}0`, text.replace('b:2', 'b')])
+    t.equal(
+      await describeFailure(() => parseJoinString(damaged)),
+      'INVALID_JOIN_STRING: this is not a join string, or it is incomplete: run `flotilla token create` on a server, and copy all that it prints',
+    );
+});
+
+t.test('tokens have a bounded life, and need a cluster of machines', async (t) => {
+  const api = createMemoryServer().client();
+  const make = (role: 'server' | 'worker', ttlMs?: number) => createJoinString({ api, role, ttlMs });
+  let nowMs = 0;
+  override(t, systemClock, 'monotonicMs', () => (nowMs += 10_000));
+  t.equal(
+    await describeFailure(make('worker', 999)),
+    'INVALID_OPTIONS: --ttl must be at least 1s: every token expires',
+  );
+  t.equal(
+    await describeFailure(make('server', hour + 1)),
+    "INVALID_OPTIONS: --ttl must be at most 1h for a server: its token yields the cluster's keys",
+  );
+  t.equal(
+    await describeFailure(checkJoinable(api)),
+    'NOT_JOINABLE: this cluster has no ConfigMap kube-public/cluster-info: machines can join only a cluster of `flotilla init`',
+  );
+  const late = (what: string) => `NOT_JOINABLE: timed out waiting for ${what}: see \`flotilla status\``;
+  t.equal(await describeFailure(make('worker', 1_000)), late('the ConfigMap kube-public/cluster-info'));
+  const kubeconfig = clusterInfoKubeconfig({
+    server: 'https://a:1',
+    authority: new X509Certificate(authority).toString(),
+  });
+  await create(api, configMaps, { metadata: { namespace: 'kube-public', name: 'cluster-info' }, data: { kubeconfig } });
+  await checkJoinable(api);
+  t.equal(await describeFailure(make('server', hour)), late('an endpoint of the Service default/kubernetes'));
+  await create(api, endpointSlices, {
+    metadata: { namespace: 'default', name: 'kubernetes' },
+    addressType: 'IPv4',
+    ports: [{ port: 6443 }],
+    endpoints: [{ addresses: ['192.0.2.1'] }],
+  });
+  t.equal(await describeFailure(make('worker')), late("the token's signature in kube-public/cluster-info"));
+  const joinString = await make('server');
+  t.match(joinString, /^flotilla-server:\w{6}\.\w{32}@192\.0\.2\.1:6443\//);
+  const stringData = {
+    'token-id': 'invite',
+    'token-secret': '0'.repeat(16),
+    'usage-bootstrap-authentication': 'true',
+    'auth-extra-groups': 'system:bootstrappers:a,system:bootstrappers:clusternet:b',
+  };
+  await create(api, secrets, {
+    metadata: { namespace: 'kube-system', name: 'bootstrap-token-invite' },
+    type: 'bootstrap.kubernetes.io/token',
+    stringData,
+  });
+  const lives = (await listTokens(api)).map(
+    ({ role, endMs }) => `${role} ${Math.ceil((endMs - Date.now()) / (5 * minute)) * 5} min`,
+  );
+  t.strictSame(lives.sort(), ['child Infinity min', 'server 15 min', 'worker 1440 min']);
+  const id = await revokeToken(api, joinString);
+  t.equal(
+    await describeFailure(revokeToken(api, id)),
+    `TOKEN_NOT_FOUND: there is no token ${id}: see \`flotilla token list\``,
+  );
+  t.equal(
+    await describeFailure(revokeToken(api, 'xinvite')),
+    'TOKEN_NOT_FOUND: name a token by its ID, which `flotilla token list` shows',
+  );
+});
