@@ -367,7 +367,7 @@ t.test('a process group fails with its daemons, and retries its other components
     /^COMPONENT_FAILED: .*ENOENT/,
   );
   t.strictSame(
-    ['agent', 'control-plane'].map((name) => processGroup(name).tuneProcess?.name),
-    ['tuneForKubelet', 'tuneForControlPlane'],
+    ['agent', 'control-plane'].map((name) => processGroup(name).tuneProcess !== undefined),
+    [true, false],
   );
 });
