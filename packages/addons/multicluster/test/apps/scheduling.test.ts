@@ -2,7 +2,7 @@ import { deployments, jobs, nodes } from '@flotilla/api';
 import { managedClusters } from '@flotilla/multicluster';
 import { subscriptions } from '@flotilla/multicluster/apps';
 import t from 'tap';
-import { merge, startFleet, web, workload } from './fleet.ts';
+import { merge, startFleet, web, workload } from '../support/fleet.ts';
 
 const weighted = (weights: Record<string, number>) => ({
   schedulingStrategy: 'Dividing' as const,

@@ -25,7 +25,7 @@ import {
   subscriptions,
 } from '@flotilla/multicluster/apps';
 import t from 'tap';
-import { configMap, merge, startFleet, web, workload } from './fleet.ts';
+import { configMap, merge, startFleet, web, workload } from '../support/fleet.ts';
 
 const overriding = (overrides: readonly object[], more = {}) => ({
   spec: { feed: feedOf(configMap({})), overridePolicy: 'ApplyNow', overrides, ...more },

@@ -10,7 +10,7 @@ import {
   startParentController,
 } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
-import { parentKinds } from './fleet.ts';
+import { parentKinds } from '../support/fleet.ts';
 
 const maintenance = { key: 'maintenance', effect: 'NoSchedule' };
 
