@@ -6,7 +6,6 @@ export {
   type ManagedCluster,
   clusterLabels,
   isLost,
-  lostTaint,
   managedClusters,
   readyConditionOf,
   registrationRequests,
@@ -15,10 +14,8 @@ export { agentAddon, hubApis, parentAddon, socketPath } from './clusters/names.t
 export { startParentController } from './hub/controller.ts';
 export { startHub } from './hub/hub.ts';
 export { controllerRules, definitions, electionName, hubRegistration, installation } from './hub/installation.ts';
-export { publishPresence } from './hub/presence.ts';
 export { type JoinOptions, deregister, forgetParent, joinParent, untilConnected } from './membership/child.ts';
 export { accessAt, createInvitation, parseInvitation } from './membership/invitation.ts';
 export { type Membership, readMembership } from './membership/membership.ts';
 export { checkParent, enableParent, findChild, listChildren, removeChild } from './membership/parent.ts';
-export { multiplex } from './tunnel/multiplexer.ts';
 export { runAgentEnd } from './tunnel/tunnel.ts';

@@ -2,7 +2,9 @@
  * The agent of a child. It follows the membership Secret, and is idle without one. Several may run; the one that holds a Lease in the
  * child works. So a child whose API server is down closes its tunnel, and the parent sees it as lost.
  */
-import { secrets } from '@flotilla/api';
+import { createServer } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { secrets, serviceUnavailable, unauthorized } from '@flotilla/api';
 import {
   type ApiClient,
   type KubeconfigOptions,
@@ -21,11 +23,11 @@ import {
   systemClock,
 } from '@flotilla/base';
 import { removeDeployedWork, runDeployer } from '../apps/index.ts';
+import { visitorPrefix } from '../clusters/names.ts';
 import { type Membership, fieldsOf, membershipOf, membershipSecret, writeFields } from '../membership/membership.ts';
-import { apiSender } from '../tunnel/http.ts';
+import { type Send, apiSender, forward, serve, visitorIn } from '../tunnel/http.ts';
 import { type LinkOptions, createLink } from './link.ts';
 import { runReporter } from './report.ts';
-import { visitsTo } from './visits.ts';
 
 export interface AgentOptions extends Partial<Pick<LinkOptions, 'onProblem' | 'clock' | 'logger'>> {
   /** An administrator's REST client of the child: visitors and helm can't write with a fence. The caller must close it. */
@@ -46,7 +48,7 @@ const restartMs = 5_000;
 export function startAgent(options: AgentOptions): Running {
   const { client, access, identity, replication, onProblem, clock = systemClock, logger = silentLogger } = options;
   const sender = access && apiSender(access);
-  const onVisit = visitsTo(sender?.send);
+  const onVisit = serveVisits(sender?.send);
   const group = createTaskGroup();
   const { namespace, name } = membershipSecret;
   const stored = createInformer(client, secrets, { namespace, fieldSelector: `metadata.name=${name}`, clock, logger });
@@ -95,6 +97,25 @@ export function startAgent(options: AgentOptions): Running {
     sender?.close();
   });
   return group;
+}
+
+/**
+ * Returns the function that takes the connection of a visit; nothing listens on a port. Visits go to the child's API server and nowhere
+ * else. Each impersonates its visitor, so none has the agent's own rights.
+ */
+function serveVisits(send: Send | undefined): (connection: Duplex) => void {
+  const server = createServer();
+  serve(server, async (exchange) => {
+    if (!send) throw serviceUnavailable('this agent takes no visits');
+    const { user, groups } = visitorIn(exchange.request);
+    if (user === '') throw unauthorized();
+    const headers = {
+      'impersonate-user': visitorPrefix + user,
+      'impersonate-group': groups.map((group) => visitorPrefix + group),
+    };
+    await forward(exchange, { name: "the child's API server", send, path: exchange.request.url ?? '/', headers });
+  });
+  return (connection) => server.emit('connection', connection);
 }
 
 /** Deletes what a former parent has deployed, and returns a line for each part. It takes the agents' Lease, so none puts anything back. */

@@ -1,4 +1,4 @@
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { type Clock, OperatingError, sleep, systemClock } from '@flotilla/base';
 
 const timeoutMs = 120_000;
 
@@ -10,13 +10,13 @@ const timeoutMs = 120_000;
 export async function poll<T>(
   what: string,
   read: () => Promise<T | false | undefined>,
-  signal?: AbortSignal,
+  { signal, clock = systemClock }: { readonly signal: AbortSignal | undefined; readonly clock?: Clock },
 ): Promise<T> {
-  const deadlineMs = systemClock.monotonicMs() + timeoutMs;
-  for (let delayMs = 20; systemClock.monotonicMs() < deadlineMs; delayMs = Math.min(2 * delayMs, 500)) {
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  for (let delayMs = 20; clock.monotonicMs() < deadlineMs; delayMs = Math.min(2 * delayMs, 500)) {
     const value = await read();
     if (value) return value;
-    await sleep(systemClock, delayMs, signal);
+    await sleep(clock, delayMs, signal);
     signal?.throwIfAborted();
   }
   throw new OperatingError('TIMEOUT', `timed out waiting for ${what}`);

@@ -47,5 +47,5 @@ export async function register(
     ];
     return token === undefined ? undefined : { namespace, token: Buffer.from(token, 'base64').toString() };
   };
-  return await poll("the parent's controllers", credential, signal);
+  return await poll("the parent's controllers", credential, { signal });
 }

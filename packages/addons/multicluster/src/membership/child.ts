@@ -89,7 +89,7 @@ export async function untilConnected(membership: Membership, signal: AbortSignal
   await askParent(membership, (parent) => {
     const isReady = async () =>
       readyConditionOf(await parent.resource(managedClusters).get(membership))?.status === 'True';
-    return poll("the agent to connect: see `flotilla status` and the cluster's logs", isReady, signal);
+    return poll("the agent to connect: see `flotilla status` and the cluster's logs", isReady, { signal });
   });
 }
 

@@ -14,7 +14,7 @@ export async function enableParent(admin: ApiClient, signal?: AbortSignal): Prom
       const api = await unlessNotFound(admin.resource(apiServices).get({ name }));
       return api && availabilityOf(api)?.status === 'True';
     };
-    await poll(`the ${parentAddon} add-on to start: see \`flotilla status\``, isAvailable, signal);
+    await poll(`the ${parentAddon} add-on to start: see \`flotilla status\``, isAvailable, { signal });
   }
 }
 
@@ -46,5 +46,5 @@ export async function removeChild(admin: ApiClient, name: string, signal?: Abort
   await admin.resource(managedClusters).delete(metadata);
   const request = { name: requestName(spec.clusterId) };
   const isGone = async () => !(await unlessNotFound(admin.resource(registrationRequests).get(request)));
-  await poll(`the ${parentAddon} add-on to revoke the credential: see \`flotilla status\``, isGone, signal);
+  await poll(`the ${parentAddon} add-on to revoke the credential: see \`flotilla status\``, isGone, { signal });
 }

@@ -2,15 +2,10 @@
 import { randomUUID } from 'node:crypto';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
-import {
-  isLost,
-  managedClusters,
-  publishPresence,
-  readyConditionOf,
-  startParentController,
-} from '@flotilla/multicluster';
+import { isLost, managedClusters, readyConditionOf, startParentController } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
-import { parentKinds } from '../support/fleet.ts';
+import { publishPresence } from '../../dist/hub/presence.js';
+import { parentKinds } from '../support/parent-kinds.ts';
 
 const maintenance = { key: 'maintenance', effect: 'NoSchedule' };
 

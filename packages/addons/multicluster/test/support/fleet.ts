@@ -1,16 +1,6 @@
 /** A parent and its children on in-memory API servers, without tunnel or RBAC. The test says who is lost, and moves the clock. */
 import { randomUUID } from 'node:crypto';
-import {
-  type CustomResourceDefinition,
-  type Kind,
-  type KubeObject,
-  applyPatchType,
-  customKinds,
-  customResourceDefinitions,
-  definitionSource,
-  deployments,
-  statefulSets,
-} from '@flotilla/api';
+import { type KubeObject, applyPatchType, deployments, statefulSets } from '@flotilla/api';
 import {
   type ApiClient,
   type ObjectName,
@@ -20,7 +10,7 @@ import {
 } from '@flotilla/api-client';
 import { type ControllerTerm, runTerm } from '@flotilla/api-client/controller';
 import { type TaskGroup, createManualClock, createTaskGroup, silentLogger as logger } from '@flotilla/base';
-import { definitions, lostTaint, managedClusters } from '@flotilla/multicluster';
+import { managedClusters } from '@flotilla/multicluster';
 import {
   type SubscriptionSpec,
   feedOf,
@@ -31,15 +21,8 @@ import {
   subscriptions,
 } from '@flotilla/multicluster/apps';
 import type { Test } from 'tap';
-
-async function kindsOf(wanted: object): Promise<readonly Kind[]> {
-  const stored = createMemoryServer().client().resource(customResourceDefinitions);
-  const created = await stored.create(wanted as CustomResourceDefinition);
-  const definition = { ...created, status: { conditions: [], storedVersions: [], acceptedNames: created.spec.names } };
-  return customKinds(definitionSource(definition, () => definition));
-}
-
-export const parentKinds = (await Promise.all(definitions.map(kindsOf))).flat();
+import { lostTaint } from '../../dist/clusters/kinds.js';
+import { parentKinds } from './parent-kinds.ts';
 
 export const web = { namespace: 'shop', name: 'web' };
 

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { multiplex } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
+import { multiplex } from '../../dist/tunnel/multiplexer.js';
 
 async function socketPair(t: Test): Promise<readonly [Socket, Socket]> {
   const server = createServer().listen(0, '127.0.0.1');

@@ -66,36 +66,19 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     if (latest && status.startsWith('pending-')) {
       if (!digest?.endsWith(`-${version}`))
         throw new Error(`somebody else's operation on ${targetOf(release)} is in progress`);
-      // Our Helm was killed, and would refuse the release for ever.
+      // A killed `helm` process leaves the release pending, which blocks every later upgrade.
       await child.resource(secrets).delete(latest, {}, { signal });
       return install(release, signal);
     }
     const credentials = await credentialsOf(context, release, signal);
-    return using(release, signal, async (helm) => {
-      const isHelm3 = (await helm.run(['version', '--short'])).startsWith('v3.');
-      const chart = await helm.locate(spec, credentials);
-      const definitions =
-        spec.replaceCRDs && !spec.skipCRDs ? objectsIn(await helm.run(['show', 'crds', ...chart])) : [];
-      for (const definition of definitions)
-        await applyOver(child.resource<KubeObject>(customResourceDefinitions), definition, undefined, {
-          fieldManager,
-          signal,
-        });
-      const flags = [
-        ...commonFlags(spec),
-        ...deployFlags(spec, { isInstall, isHelm3 }),
-        `--labels=${digestLabel}=${labelOf(release, Number(version) + 1)}`,
-        '--values=-',
-        '--output=json',
-      ];
-      const values = Buffer.from(spec.overrides ?? '', 'base64').toString();
-      return installedFrom(
-        await helm.run([isInstall ? 'install' : 'upgrade', nameOf(release), ...chart, ...flags], values),
-      );
-    });
+    const revision = Number(version) + 1;
+    return using(release, signal, (helm) =>
+      deployChart(helm, release, { child, credentials, isInstall, revision, signal }),
+    );
   };
 
-  const keep = async (
+  /** Corrects the drift of one of a chart's objects, and returns its health. */
+  const maintain = async (
     release: HelmRelease,
     object: KubeObject,
     { fingerprints }: Installed,
@@ -135,7 +118,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
       known.set(targetOf(release), installed);
       const problems = [];
       for (const object of installed.objects) {
-        const health = await keep(release, object, installed, signal);
+        const health = await maintain(release, object, installed, signal);
         if (health.state !== 'ready')
           problems.push({ state: health.state, reason: `${feedText(feedOf(object))}: ${health.why}` });
       }
@@ -149,6 +132,44 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
         await using(release, signal, (helm) => helm.run(['uninstall', nameOf(release), ...commonFlags(release.spec)]));
     },
   };
+}
+
+interface DeployChartOptions {
+  readonly child: ApiClient;
+  readonly credentials: Credentials | undefined;
+  /** False for an upgrade. */
+  readonly isInstall: boolean;
+  /** The number that Helm will give the new revision. */
+  readonly revision: number;
+  readonly signal: AbortSignal;
+}
+
+/** Runs `helm install` or `helm upgrade`. Helm never updates a chart's CustomResourceDefinitions, so `replaceCRDs` applies them first. */
+async function deployChart(
+  helm: Helm,
+  release: HelmRelease,
+  { child, credentials, isInstall, revision, signal }: DeployChartOptions,
+): Promise<Installed> {
+  const { spec } = release;
+  const isHelm3 = (await helm.run(['version', '--short'])).startsWith('v3.');
+  const chart = await helm.locate(spec, credentials);
+  const definitions = spec.replaceCRDs && !spec.skipCRDs ? objectsIn(await helm.run(['show', 'crds', ...chart])) : [];
+  for (const definition of definitions)
+    await applyOver(child.resource<KubeObject>(customResourceDefinitions), definition, undefined, {
+      fieldManager,
+      signal,
+    });
+  const flags = [
+    ...commonFlags(spec),
+    ...deployFlags(spec, { isInstall, isHelm3 }),
+    `--labels=${digestLabel}=${labelOf(release, revision)}`,
+    '--values=-',
+    '--output=json',
+  ];
+  const values = Buffer.from(spec.overrides ?? '', 'base64').toString();
+  return installedFrom(
+    await helm.run([isInstall ? 'install' : 'upgrade', nameOf(release), ...chart, ...flags], values),
+  );
 }
 
 /** Helm keeps each revision in a Secret. */

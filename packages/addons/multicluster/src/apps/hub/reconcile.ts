@@ -29,6 +29,9 @@ export interface HubDependencies {
   readonly clock: Clock;
 }
 
+/** The writes of one pass, for each cluster. */
+type Work = readonly (readonly [Site, readonly Write[]])[];
+
 const concurrentClusters = 32;
 /** The hub may not watch Secrets, so it reads pull secrets again this often. */
 const pullSecretPeriodMs = 60_000;
@@ -45,38 +48,12 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
     deleted: ({ metadata, spec }) => void (spec.preserveResourcesOnDeletion && preserved.add(nameKey(metadata))),
   });
 
-  /** Runs each cluster's writes in order, up to the first failure. */
-  const write = async (
-    key: string,
-    work: readonly (readonly [Site, readonly Write[]])[],
-    signal: AbortSignal,
-  ): Promise<readonly Problem[]> => {
-    const failures = new Map<Site, unknown>();
-    const note = ({ kind, metadata }: KubeObject): void => {
+  const write = (key: string, work: Work, signal: AbortSignal): Promise<readonly Problem[]> => {
+    const onWritten = ({ kind, metadata }: KubeObject): void => {
       const revisions = unseen.get(key) ?? new Map<string, number>();
       unseen.set(key, revisions.set(kind, Math.max(revisions.get(kind) ?? 0, revisionOf(metadata.resourceVersion))));
     };
-    const writeAll = async (writes: readonly Write[]): Promise<void> => {
-      for (const one of writes) {
-        signal.throwIfAborted();
-        const written = await one();
-        if (written) note(written);
-      }
-    };
-    const remaining = work.values();
-    await Promise.all(
-      Array.from({ length: concurrentClusters }, async () => {
-        for (const [site, writes] of remaining)
-          await writeAll(writes).catch((error: unknown) => failures.set(site, error));
-      }),
-    );
-    signal.throwIfAborted();
-    for (const error of failures.values()) if (isLeaderFenced(error)) throw error;
-    return work.flatMap(([site]) =>
-      failures.has(site)
-        ? [{ reason: 'Failed', message: `cluster ${site.name}: ${messageOf(failures.get(site))}` }]
-        : [],
-    );
+    return writeToSites(work, { onWritten, signal });
   };
 
   const remove = async (key: string, signal: AbortSignal): Promise<undefined> => {
@@ -140,6 +117,36 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
     const subscription = caches.subscriptions.get(key);
     return subscription ? deploy(key, subscription, signal) : remove(key, signal);
   };
+}
+
+/**
+ * Runs each cluster's writes in order, up to its first failure, and returns a problem for each cluster that failed.
+ * @throws ApiError LeaderFenced; the signal's reason
+ */
+async function writeToSites(
+  work: Work,
+  { onWritten, signal }: { readonly onWritten: (object: KubeObject) => void; readonly signal: AbortSignal },
+): Promise<readonly Problem[]> {
+  const failures = new Map<Site, unknown>();
+  const writeAll = async (writes: readonly Write[]): Promise<void> => {
+    for (const one of writes) {
+      signal.throwIfAborted();
+      const written = await one();
+      if (written) onWritten(written);
+    }
+  };
+  const remaining = work.values();
+  await Promise.all(
+    Array.from({ length: concurrentClusters }, async () => {
+      for (const [site, writes] of remaining)
+        await writeAll(writes).catch((error: unknown) => failures.set(site, error));
+    }),
+  );
+  signal.throwIfAborted();
+  for (const error of failures.values()) if (isLeaderFenced(error)) throw error;
+  return work.flatMap(([site]) =>
+    failures.has(site) ? [{ reason: 'Failed', message: `cluster ${site.name}: ${messageOf(failures.get(site))}` }] : [],
+  );
 }
 
 /** A template may have skipped validation. Without a valid count it is not divided, and the children say what is wrong. */

@@ -66,47 +66,10 @@ export function siteWriter(
       ? [forget(release)]
       : direct(release, { replicas: release.spec.replicas, withdrawn: true });
 
-  const render = ({ namespace }: Site, feed: Feed, { template, overrides, revision, pullSecret }: Content) => {
-    const { object, values, failures } = applyOverrides(portable(template), overrides);
-    for (const { set, message, isSkipped } of failures) {
-      recorder.record(set, { type: 'Warning', reason: isSkipped ? 'OverrideSkipped' : 'OverrideFailed', message });
-      if (!isSkipped) throw new Error(message);
-    }
-    const name = derivedName(`${feed.kind}-${feed.name}`, `${key}/${feedId(feed)}`);
-    const annotations = {
-      [subscriptionAnnotation]: key,
-      [feedAnnotation]: feedId(feed),
-      [revisionAnnotation]: revision,
-      [stepAnnotation]: String(step),
-      [bytesAnnotation]: String(storedBytes(template)),
-    };
-    if (!isChart(feed)) {
-      const spec = {
-        deployer: 'Generic',
-        feed: feedOf(object),
-        raw: [checkedJson(portable(object)).toString('base64')],
-      };
-      return { apiVersion, kind: descriptions.kind, metadata: { namespace, name, annotations }, spec };
-    }
-    const spec = {
-      ...(object as HelmChart).spec,
-      releaseName: feed.name,
-      overrides: Buffer.from(JSON.stringify(values)).toString('base64'),
-      chartPullSecret: pullSecret && { namespace, name },
-    };
-    const metadata = {
-      namespace,
-      name,
-      labels: object.metadata.labels,
-      annotations: { ...object.metadata.annotations, ...annotations },
-    };
-    return { apiVersion, kind: helmReleases.kind, metadata, spec };
-  };
-
   const deliver =
     (site: Site, { feed, release: old, directives }: Delivery, content: Content): Write =>
     async () => {
-      const rendered = render(site, feed, content);
+      const rendered = renderRelease(feed, content, { namespace: site.namespace, key, step, recorder });
       const next: Release = { ...rendered, spec: { ...rendered.spec, ...directives } };
       const { namespace, name, labels = {}, annotations } = next.metadata;
       if (content.pullSecret) {
@@ -147,4 +110,56 @@ export function siteWriter(
       return keepsWork ? releases.map(forget) : [...writeBase(site, { feeds: [] }), ...releases.flatMap(withdraw)];
     },
   };
+}
+
+interface RenderOptions {
+  /** The cluster's namespace in the parent. */
+  readonly namespace: string;
+  /** The key of the Subscription. */
+  readonly key: string;
+  readonly step: number;
+  /** Gets an Event for each override that fails. */
+  readonly recorder: EventRecorder;
+}
+
+/** Builds the Description or HelmRelease of a feed, with its overrides applied. @throws Error if an override fails */
+function renderRelease(
+  feed: Feed,
+  { template, overrides, revision, pullSecret }: Content,
+  { namespace, key, step, recorder }: RenderOptions,
+) {
+  const { object, values, failures } = applyOverrides(portable(template), overrides);
+  for (const { set, message, isSkipped } of failures) {
+    recorder.record(set, { type: 'Warning', reason: isSkipped ? 'OverrideSkipped' : 'OverrideFailed', message });
+    if (!isSkipped) throw new Error(message);
+  }
+  const name = derivedName(`${feed.kind}-${feed.name}`, `${key}/${feedId(feed)}`);
+  const annotations = {
+    [subscriptionAnnotation]: key,
+    [feedAnnotation]: feedId(feed),
+    [revisionAnnotation]: revision,
+    [stepAnnotation]: String(step),
+    [bytesAnnotation]: String(storedBytes(template)),
+  };
+  if (!isChart(feed)) {
+    const spec = {
+      deployer: 'Generic',
+      feed: feedOf(object),
+      raw: [checkedJson(portable(object)).toString('base64')],
+    };
+    return { apiVersion, kind: descriptions.kind, metadata: { namespace, name, annotations }, spec };
+  }
+  const spec = {
+    ...(object as HelmChart).spec,
+    releaseName: feed.name,
+    overrides: Buffer.from(JSON.stringify(values)).toString('base64'),
+    chartPullSecret: pullSecret && { namespace, name },
+  };
+  const metadata = {
+    namespace,
+    name,
+    labels: object.metadata.labels,
+    annotations: { ...object.metadata.annotations, ...annotations },
+  };
+  return { apiVersion, kind: helmReleases.kind, metadata, spec };
 }

@@ -1,0 +1,20 @@
+/** The add-on's kinds for an in-memory API server, with their validation and defaults. */
+import {
+  type CustomResourceDefinition,
+  type Kind,
+  customKinds,
+  customResourceDefinitions,
+  definitionSource,
+} from '@flotilla/api';
+import { definitions } from '@flotilla/multicluster';
+
+/** Returns the kinds that an API server serves once it has accepted this CustomResourceDefinition. */
+export function servedKinds(wanted: object): readonly Kind[] {
+  const stored = customResourceDefinitions.resource.defaults(
+    wanted as CustomResourceDefinition,
+  ) as CustomResourceDefinition;
+  const definition = { ...stored, status: { conditions: [], storedVersions: [], acceptedNames: stored.spec.names } };
+  return customKinds(definitionSource(definition, () => definition));
+}
+
+export const parentKinds = definitions.flatMap(servedKinds);
