@@ -5,12 +5,13 @@ import { createManualClock } from '@flotilla/base';
 import { isLost, managedClusters, readyConditionOf, startParentController } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { publishPresence } from '../../dist/hub/presence.js';
+import { createRecordingLogger } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
 
 const maintenance = { key: 'maintenance', effect: 'NoSchedule' };
 
 async function startParent(t: Test) {
-  const clock = createManualClock();
+  const [clock, logger] = [createManualClock(), createRecordingLogger()];
   const client = createMemoryServer({ clock, customKinds: parentKinds }).client();
   const clusters = client.resource(managedClusters);
   const { apiVersion, kind } = managedClusters;
@@ -18,7 +19,7 @@ async function startParent(t: Test) {
     const spec = { clusterId: randomUUID(), taints: [maintenance] };
     await clusters.create({ apiVersion, kind, metadata: { namespace: name, name }, spec });
   }
-  const start = () => startParentController({ client, identity: 'test', leaseTtlSeconds: 1_000_000, clock });
+  const start = () => startParentController({ client, identity: 'test', leaseTtlSeconds: 1_000_000, clock, logger });
   let controller = start();
   t.teardown(() => controller.close());
   const { signal } = new AbortController();
@@ -36,6 +37,7 @@ async function startParent(t: Test) {
   return {
     pass,
     clusters,
+    logger,
     async beDown(seconds: number): Promise<void> {
       await controller.close();
       await clock.advance(seconds * 1_000);
@@ -50,6 +52,45 @@ t.test('a silent child is lost after the grace period, and back at once, with it
   t.equal(await pass(3, { one: 'a', two: '' }), 'True Lost');
   t.equal(await pass(2, { one: 'ab' }), 'True True');
   t.strictSame((await clusters.get({ namespace: 'b', name: 'b' })).spec.taints, [maintenance]);
+});
+
+t.test('the condition Ready, the taint and the log say that a child is lost, and that it is back', async (t) => {
+  const { pass, clusters, logger } = await startParent(t);
+  const stateOfB = async () => {
+    const { spec, status } = await clusters.get({ namespace: 'b', name: 'b' });
+    return [spec.taints, status?.conditions];
+  };
+  t.equal(await pass(14, { one: 'a', two: '' }), 'True True');
+  await pass(1, { one: 'a', two: '' });
+  t.strictSame(await stateOfB(), [
+    [maintenance, { key: 'clusters.clusternet.io/unschedulable', effect: 'NoSchedule' }],
+    [
+      {
+        type: 'Ready',
+        status: 'Unknown',
+        reason: 'AgentSilent',
+        message: 'the cluster, its agent or its link is down',
+        lastTransitionTime: '2026-01-01T00:00:19Z',
+      },
+    ],
+  ]);
+  await pass(1, { one: 'ab' });
+  t.strictSame(await stateOfB(), [
+    [maintenance],
+    [
+      {
+        type: 'Ready',
+        status: 'True',
+        reason: 'AgentConnected',
+        message: 'the agent answers heartbeats',
+        lastTransitionTime: '2026-01-01T00:00:20Z',
+      },
+    ],
+  ]);
+  t.strictSame(logger.lines.slice(-2), [
+    ['info', 'a cluster is lost', { cluster: 'b' }],
+    ['info', 'a cluster is back', { cluster: 'b' }],
+  ]);
 });
 
 t.test('nothing is written about children at rest', async (t) => {

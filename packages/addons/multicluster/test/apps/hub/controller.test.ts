@@ -1,0 +1,320 @@
+/** What the parent's controller writes into the children's namespaces. No agent runs: the test reports for them. */
+import { type KubeObject, applyPatchType, events, leaderFenced, secrets, serviceUnavailable } from '@flotilla/api';
+import { type ObjectName, type ResourceType, createMemoryServer } from '@flotilla/api-client';
+import { type ControllerTerm, runTerm } from '@flotilla/api-client/controller';
+import { createManualClock, markHandled, silentLogger as logger } from '@flotilla/base';
+import { managedClusters } from '@flotilla/multicluster';
+import * as apps from '@flotilla/multicluster/apps';
+import t, { type Test } from 'tap';
+import { overBudget } from '../../../dist/apps/hub/budget.js';
+import type { Caches } from '../../../dist/apps/hub/caches.js';
+import type { Release } from '../../../dist/apps/kinds/objects.js';
+import type { SitePlan } from '../../../dist/apps/plan/rollout.js';
+import { configMap, merge, web, workload } from '../../support/fleet.ts';
+import { parentKinds } from '../../support/parent-kinds.ts';
+
+const prefix = 'multicluster.flotilla.dev';
+const chartFeed = { apiVersion: 'apps.clusternet.io/v1alpha1', kind: 'HelmChart', ...web };
+const chartSpec = { repo: 'https://charts.example', chart: 'nginx', targetNamespace: 'shop' };
+const evenly = { schedulingStrategy: 'Dividing', subscribers: [{ clusterAffinity: {}, weight: 1 }] };
+const decode = (base64 = ''): unknown => JSON.parse(atob(base64));
+
+async function startHub(t: Test, ...clusters: readonly string[]) {
+  const [clock, stop] = [createManualClock(), new AbortController()];
+  const server = createMemoryServer({ clock, customKinds: parentKinds });
+  const parent = server.client();
+  const setup = (term: ControllerTerm): void => apps.setUpAppsHub(term, term.informer(managedClusters));
+  const term = runTerm({ client: parent, signal: stop.signal }, { setup, eventSource: 'hub', clock, logger });
+  markHandled(term);
+  t.teardown(() => (stop.abort(), Promise.allSettled([term])));
+  const settle = () => clock.advance(1000);
+  async function apply<T extends KubeObject>(type: ResourceType<T>, metadata: ObjectName, rest: object): Promise<void> {
+    const body = {
+      apiVersion: [type.group, type.version].filter(Boolean).join('/'),
+      kind: type.kind,
+      metadata,
+      ...rest,
+    };
+    await parent.resource(type).patch(metadata, { type: applyPatchType, body, force: true }).then(settle);
+  }
+  const addCluster = (name: string, metadata = {}) =>
+    apply(
+      managedClusters,
+      { namespace: `clusternet-${name}`, name, ...metadata },
+      { spec: { clusterId: '0a1b2c3d-0000-4000-8000-123456789abc' } },
+    );
+  for (const name of clusters) await addCluster(name);
+  const list = async <T extends KubeObject>(type: ResourceType<T>) => (await parent.resource(type).list()).items;
+  return {
+    clock,
+    server,
+    parent,
+    term,
+    settle,
+    apply,
+    addCluster,
+    list,
+    store(template: KubeObject, plural = 'things'): Promise<void> {
+      const manifest = apps.manifestOf(plural, template);
+      return apply(apps.manifests, manifest.metadata, manifest);
+    },
+    subscribe: (feeds: readonly object[], spec = {}) =>
+      apply(apps.subscriptions, web, { spec: { feeds, subscribers: [{ clusterAffinity: {} }], ...spec } }),
+    unsubscribe: () => parent.resource(apps.subscriptions).delete(web).then(settle),
+    async condition(): Promise<string> {
+      const [ready] = (await parent.resource(apps.subscriptions).get(web)).status?.conditions ?? [];
+      return `${ready?.reason}: ${ready?.message}`;
+    },
+    async reportReady(type: ResourceType<Release>): Promise<void> {
+      for (const { metadata } of await list(type))
+        await merge(
+          parent,
+          type,
+          metadata,
+          { status: { observedGeneration: metadata.generation, state: 'ready' } },
+          { subresource: 'status' },
+        );
+      await settle();
+    },
+  };
+}
+
+t.test('a Subscription gives each cluster a Base and a Description, which go once the work is removed', async (t) => {
+  const { subscribe, store, list, condition, reportReady, unsubscribe } = await startHub(t, 'a');
+  const feed = apps.feedOf(workload());
+  await subscribe([feed], evenly);
+  t.equal(
+    await condition(),
+    'FeedNotFound: there is no template of Deployment shop/web: write it with "flotilla clusters apply"',
+  );
+  await store(workload());
+  const [[base], [description]] = [await list(apps.bases), await list(apps.descriptions)];
+  t.match(base?.metadata, {
+    namespace: 'clusternet-a',
+    name: /^web-[0-9a-f]{16}$/,
+    annotations: { [`${prefix}/subscription`]: 'shop/web' },
+  });
+  t.match(description?.metadata, {
+    namespace: 'clusternet-a',
+    name: /^deployment-web-[0-9a-f]{16}$/,
+    annotations: {
+      [`${prefix}/subscription`]: 'shop/web',
+      [`${prefix}/feed`]: 'apps/Deployment/shop/web',
+      [`${prefix}/step`]: /^1$/,
+      [`${prefix}/bytes`]: /^23\d\d$/,
+    },
+  });
+  t.strictSame(
+    { ...description?.spec, raw: description?.spec.raw.map(decode) },
+    { deployer: 'Generic', feed, raw: [workload()], replicas: 6 },
+  );
+  t.equal(await reportReady(apps.descriptions).then(condition), 'Ready: all releases are ready');
+  await store(workload({ image: 'v2' }));
+  const [updated] = await list(apps.descriptions);
+  t.strictSame([updated?.metadata.annotations?.[`${prefix}/step`], updated?.metadata.managedFields], ['2', undefined]);
+
+  await reportReady(apps.descriptions).then(unsubscribe);
+  t.hasStrict((await list(apps.descriptions))[0]?.spec, { withdrawn: true, replicas: 6 });
+  t.strictSame((await list(apps.bases))[0]?.spec, { feeds: [] });
+  await subscribe([feed]);
+  t.strictSame(
+    Object.keys((await list(apps.descriptions))[0]?.spec ?? {}).sort(),
+    ['deployer', 'feed', 'raw'],
+    'a withdrawal can be called off',
+  );
+  await unsubscribe().then(() => reportReady(apps.descriptions));
+  t.strictSame([await list(apps.descriptions), await list(apps.bases)], [[], []]);
+});
+
+t.test('a HelmRelease has the chart, its values and a copy of its pull secret', async (t) => {
+  const { subscribe, apply, list, condition, clock, parent, unsubscribe, reportReady } = await startHub(t, 'a');
+  const copies = async () =>
+    (await parent.resource(secrets).list({ namespace: 'clusternet-a' })).items.map(({ metadata, data }) => [
+      metadata.name,
+      data,
+    ]);
+  const writeChart = (more: object) =>
+    apply(apps.helmCharts, { ...web, labels: { team: 'shop' }, annotations: { note: 'kept' } } as ObjectName, {
+      spec: { ...chartSpec, ...more },
+    });
+  const writeSecret = (data: object) =>
+    apply(secrets, { ...web, name: 'login' }, { data }).then(() => clock.advance(60_000));
+  await apply(
+    apps.globalizations,
+    { name: 'values' },
+    { spec: { feed: chartFeed, overrides: [{ type: 'Helm', value: 'size: 1' }] } },
+  );
+  await writeChart({ chartPullSecret: { name: 'login' } });
+  await subscribe([chartFeed]);
+  for (const data of [{ username: 'bWU=' }, { password: 'cHc=' }])
+    t.equal(
+      await writeSecret(data).then(condition),
+      'FeedNotFound: HelmChart shop/web needs the Secret shop/login, with the keys username and password',
+    );
+  await writeSecret({ username: 'bWU=', password: 'cHc=', other: 'eA==' });
+  const [release] = await list(apps.helmReleases);
+  const name = release?.metadata.name;
+  t.hasStrict(release?.metadata, {
+    labels: { team: 'shop' },
+    annotations: { note: 'kept', [`${prefix}/feed`]: 'apps.clusternet.io/HelmChart/shop/web' },
+  });
+  t.strictSame(release?.spec, {
+    ...chartSpec,
+    createNamespace: true,
+    timeoutSeconds: 300,
+    releaseName: 'web',
+    overrides: btoa('{"size":1}'),
+    chartPullSecret: { namespace: 'clusternet-a', name },
+  });
+  t.strictSame(await copies(), [[name, { username: 'bWU=', password: 'cHc=' }]]);
+  await writeSecret({ username: 'bWU=', password: 'bmV3' });
+  t.strictSame(
+    await copies(),
+    [[name, { username: 'bWU=', password: 'bmV3' }]],
+    'a new password arrives within a minute',
+  );
+  t.equal(await reportReady(apps.helmReleases).then(condition), 'Ready: all releases are ready');
+
+  await writeChart({});
+  t.strictSame([await copies(), (await list(apps.helmReleases))[0]?.spec.chartPullSecret], [[], undefined]);
+  await writeChart({ chartPullSecret: { name: 'login' } });
+  await unsubscribe().then(() => reportReady(apps.helmReleases));
+  t.strictSame([await copies(), await list(apps.helmReleases)], [[], []]);
+});
+
+t.test('a change of a cluster or of an ApplyNow override reaches the releases', async (t) => {
+  const { subscribe, store, list, addCluster, apply, parent, settle } = await startHub(t);
+  const feed = apps.feedOf(configMap({}));
+  const contents = async () =>
+    (await list(apps.descriptions)).map(({ spec }) => (decode(spec.raw[0]) as { data: object }).data);
+  await store(configMap({ v: '1' }));
+  await subscribe([feed], { subscribers: [{ clusterAffinity: { matchLabels: { region: 'north' } } }] });
+  t.strictSame(await addCluster('a').then(contents), []);
+  const north = { labels: { region: 'north' }, finalizers: ['example.com/hold'] };
+  t.strictSame(await addCluster('a', north).then(contents), [{ v: '1' }]);
+  const override = (type: string, value: string) =>
+    apply(
+      apps.globalizations,
+      { name: 'all' },
+      { spec: { feed, overridePolicy: 'ApplyNow', overrides: [{ type, value }] } },
+    );
+  t.strictSame(await override('MergePatch', 'data: {v: "2"}').then(contents), [{ v: '2' }]);
+  t.strictSame(await parent.resource(apps.globalizations).delete({ name: 'all' }).then(settle).then(contents), [
+    { v: '1' },
+  ]);
+  await override('JSONPatch', '[{op: remove, path: /no/such}]');
+  t.hasStrict(await list(events), [
+    { type: 'Warning', reason: 'OverrideSkipped', involvedObject: { kind: 'Globalization', name: 'all' } },
+  ]);
+  t.strictSame(
+    await store(configMap({ v: '3' }), 'a-younger').then(contents),
+    [{ v: '3' }],
+    'the younger of two Manifests counts',
+  );
+
+  await parent.resource(managedClusters).delete({ namespace: 'clusternet-a', name: 'a' }).then(settle);
+  t.strictSame((await parent.resource(apps.subscriptions).get(web)).status?.bindingClusters, []);
+  t.equal(
+    (await list(apps.descriptions))[0]?.spec.withdrawn,
+    undefined,
+    'nothing is withdrawn from a cluster that is being removed',
+  );
+});
+
+t.test('a template without replicas has one, and one with an invalid count is not divided', async (t) => {
+  for (const [replicas, expected] of [
+    [undefined, [1, 0]],
+    [0, [0, 0]],
+    [-1, []],
+    [1.5, []],
+  ] as const) {
+    const { subscribe, store, list } = await startHub(t, 'b', 'a');
+    await store({
+      ...workload(),
+      ...(replicas === undefined ? { spec: undefined } : { spec: { replicas } }),
+    } as KubeObject);
+    await subscribe([apps.feedOf(workload())], evenly);
+    const inOrder = (await list(apps.descriptions)).toSorted((a, b) =>
+      `${a.metadata.namespace}`.localeCompare(`${b.metadata.namespace}`),
+    );
+    t.strictSame(
+      [inOrder.length, inOrder.flatMap(({ spec }) => spec.replicas ?? [])],
+      [2, expected],
+      `replicas: ${replicas}`,
+    );
+  }
+});
+
+t.test('a cluster whose writes fail is named in the status, and is tried again', async (t) => {
+  const { subscribe, store, server, condition, list, clock, unsubscribe } = await startHub(t, 'a', 'b');
+  const failFor = (namespace: string): void => {
+    server.intercept = ({ ref }) =>
+      ref.namespace === namespace ? Promise.reject(serviceUnavailable('the store is down')) : undefined;
+  };
+  await store(workload());
+  failFor('clusternet-b');
+  await subscribe([apps.feedOf(workload())], { preserveResourcesOnDeletion: true });
+  t.strictSame(
+    [await condition(), (await list(apps.descriptions)).length],
+    ['Failed: cluster b: the store is down', 1],
+  );
+  failFor('none');
+  await clock.advance(30_000);
+  t.equal((await list(apps.descriptions)).length, 2);
+  failFor('clusternet-b');
+  await unsubscribe();
+  failFor('none');
+  await clock.advance(30_000);
+  t.strictSame([await list(apps.descriptions), await list(apps.bases)], [[], []]);
+});
+
+t.test(
+  'preserveResourcesOnDeletion holds for a deletion that the controller did not see, and not for the next Subscription',
+  async (t) => {
+    const { subscribe, store, list, unsubscribe, parent, settle } = await startHub(t, 'a');
+    const feeds = [apps.feedOf(workload())];
+    await store(workload());
+    await subscribe(feeds, { preserveResourcesOnDeletion: true });
+    const [{ metadata, spec } = { metadata: web, spec: {} }] = await list(apps.bases);
+    await parent.resource(apps.subscriptions).delete(web);
+    await subscribe(feeds).then(unsubscribe);
+    t.equal((await list(apps.descriptions))[0]?.spec.withdrawn, true);
+    await merge(parent, apps.bases, metadata, { spec }).then(settle);
+    t.strictSame(await list(apps.descriptions), [], 'a Base alone is enough to keep the work');
+  },
+);
+
+t.test('a fenced write ends the term', async (t) => {
+  const { subscribe, server, term } = await startHub(t, 'a');
+  const fenced = leaderFenced({ group: '', resource: 'bases' }, 'web', 'hub');
+  server.intercept = ({ ref }) => (ref.resource === 'bases' ? Promise.reject(fenced) : undefined);
+  await subscribe([]);
+  await t.rejects(term, fenced);
+});
+
+t.test('the Subscriptions of a namespace may deploy 256 MiB, and may always shrink', async (t) => {
+  const ofBytes = (bytes: number) => ({ metadata: { annotations: { [`${prefix}/bytes`]: `${bytes}` } } });
+  // With the allowance of 2 KiB, this template counts as 2,050 bytes.
+  const update = { template: {} };
+  const problem = (usedBytes: number, ...deliveries: object[]) => {
+    const caches = {
+      descriptions: {
+        byIndex: (index: string, key: string) => (`${index} ${key}` === 'tenant shop' ? [ofBytes(usedBytes)] : []),
+      },
+    };
+    const plans = deliveries.map((delivery) => ({ deliveries: new Map([['feed', delivery]]) }));
+    return overBudget(
+      caches as unknown as Caches,
+      { metadata: web } as apps.Subscription,
+      plans as unknown as SitePlan[],
+    );
+  };
+  const [limit, tooLarge] = [
+    256 * 2 ** 20,
+    { reason: 'TooLarge', message: 'the Subscriptions of a namespace may deploy 256 MiB, summed over all clusters' },
+  ];
+  t.equal(problem(limit - 4100, { update }, { update }, {}), undefined);
+  t.strictSame(problem(limit - 4099, { update }, { update }), tooLarge);
+  t.equal(problem(2 * limit, { update, release: ofBytes(2050) }), undefined);
+  t.strictSame(problem(2 * limit, { update, release: ofBytes(2049) }), tooLarge);
+});

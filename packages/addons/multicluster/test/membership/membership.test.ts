@@ -1,0 +1,331 @@
+/** What the commands do: invite, join, leave and remove. The parent is an in-memory API server behind HTTPS. */
+import { X509Certificate } from 'node:crypto';
+import {
+  type ApiError,
+  apiServices,
+  clusterRoleBindings,
+  clusterRoles,
+  configMaps,
+  forbidden,
+  namespaces,
+  secrets,
+  serviceUnavailable,
+  unauthorized,
+} from '@flotilla/api';
+import { type ApiClient, clientOver, createMemoryServer, unlessNotFound } from '@flotilla/api-client';
+import { createManualClock } from '@flotilla/base';
+import * as addon from '@flotilla/multicluster';
+import t, { type Test } from 'tap';
+import { readJson, sendJson } from '../../dist/clusters/json-http.js';
+import { poll } from '../../dist/clusters/poll.js';
+import { fieldsOf, membershipOf } from '../../dist/membership/membership.js';
+import { merge } from '../support/fleet.ts';
+import { until } from '../support/observe.ts';
+import { parentKinds } from '../support/parent-kinds.ts';
+import { answerFromMemory, closedAddress, createIdentity, serveHttps } from '../support/servers.ts';
+
+const [identity, otherIdentity] = [await createIdentity(), await createIdentity()];
+const clusterId = '0a1b2c3d-0000-4000-8000-123456789abc';
+const token = 'abcdef.0123456789abcdef';
+const shop = { namespace: 'clusternet-shop', name: 'shop' };
+const { signal } = new AbortController();
+const encoded = (pem: string): string => new X509Certificate(pem).raw.toString('base64url');
+const invitationTo = (servers: readonly string[], ca = identity.ca): string =>
+  `flotilla-child:${token}@${servers.join()}/${encoded(ca)}`;
+const newParent = () => createMemoryServer({ customKinds: parentKinds });
+
+function addCluster(client: ApiClient, metadata: typeof shop) {
+  const { apiVersion, kind } = addon.managedClusters;
+  return client.resource(addon.managedClusters).create({ apiVersion, kind, metadata, spec: { clusterId } });
+}
+
+async function startParent(t: Test, own = identity) {
+  const server = newParent();
+  const parent = {
+    server,
+    client: server.client(),
+    registrations: [] as {
+      readonly authorization: string | undefined;
+      readonly spec: { clusterId: string };
+      readonly secret: string;
+    }[],
+    answer: { namespace: 'clusternet-shop', token: 'child-token' } as unknown,
+    rejection: undefined as ApiError | undefined,
+  };
+  const address = await serveHttps(t, own, async ({ request, response }) => {
+    const isRegistration = request.url?.split('?')[0] === '/apis/proxies.clusternet.io/v1alpha1/registrations';
+    if (isRegistration)
+      parent.registrations.push({
+        authorization: request.headers.authorization,
+        ...((await readJson(request)) as { spec: { clusterId: string }; secret: string }),
+      });
+    if (parent.rejection) throw parent.rejection;
+    return isRegistration
+      ? sendJson(response, 201, parent.answer)
+      : answerFromMemory(parent.client.transport, request, response);
+  });
+  const membership = { ...shop, servers: [address], authority: own.ca, token: 'child-token' };
+  return Object.assign(parent, { address, membership, invitation: invitationTo([address], own.ca) });
+}
+
+async function newChild() {
+  const child = createMemoryServer().client();
+  await child
+    .resource(clusterRoles)
+    .create({ apiVersion: clusterRoles.apiVersion, kind: 'ClusterRole', metadata: { name: 'view' } });
+  return child;
+}
+
+const adminBinding = (child: ApiClient) =>
+  unlessNotFound(child.resource(clusterRoleBindings).get({ name: 'clusternet:parent-admins' }));
+
+t.test('an invitation is a bootstrap token that expires, with the addresses and the CA', async (t) => {
+  const admin = createMemoryServer().client();
+  const [servers, startMs] = [['10.0.0.1:6443', '[::1]:6443'], Date.now()];
+  const invitation = await addon.createInvitation(admin, { servers, authority: identity.ca, ttlMs: 3_600_000 });
+  const [, id, secret] = /^flotilla-child:([a-z0-9]{6})\.([a-z0-9]{16})@/.exec(invitation) ?? [];
+  t.strictSame(addon.parseInvitation(` ${invitation}\n`), {
+    token: `${id}.${secret}`,
+    servers,
+    authority: identity.ca,
+  });
+  const stored = await admin.resource(secrets).get({ namespace: 'kube-system', name: `bootstrap-token-${id}` });
+  const { expiration = '', ...fields } = fieldsOf(stored) as Record<string, string>;
+  t.strictSame(
+    [stored.type, fields],
+    [
+      'bootstrap.kubernetes.io/token',
+      {
+        'token-id': id,
+        'token-secret': secret,
+        'usage-bootstrap-authentication': 'true',
+        'auth-extra-groups': 'system:bootstrappers:clusternet:register-cluster-token',
+      },
+    ],
+  );
+  t.ok(Date.parse(expiration) > startMs + 3_598_000 && Date.parse(expiration) <= Date.now() + 3_600_000);
+  await t.rejects(addon.createInvitation(admin, { servers: ['a:1', 'parent'], authority: identity.ca, ttlMs: 1 }), {
+    code: 'INVALID_OPTIONS',
+    message: '"parent" is not HOST:PORT',
+  });
+});
+
+t.test('a damaged invitation is rejected without being quoted', async (t) => {
+  const whole = invitationTo(['a:1']);
+  const message =
+    /^this is not an invitation, or it is incomplete: run `flotilla clusters invite` in the parent, and copy the whole line$/;
+  for (const text of [
+    '',
+    `x${whole}`,
+    `${whole} x`,
+    whole.slice(0, -20),
+    whole.replace('abcdef.', 'abcde.'),
+    invitationTo(['a:1', 'b']),
+  ])
+    t.throws(() => addon.parseInvitation(text), { code: 'INVALID_JOIN_STRING', message, cause: Error });
+});
+
+t.test('a Secret that lacks any field is no membership', async (t) => {
+  const fields = { ...shop, servers: 'a:1,b:2', authority: 'PEM', token: 'secret' };
+  t.strictSame(membershipOf({ ...fields, id: clusterId }), { ...fields, servers: ['a:1', 'b:2'] });
+  for (const name of Object.keys(fields)) t.equal(membershipOf({ ...fields, [name]: '' }), undefined, name);
+});
+
+t.test(
+  "joining registers at the first server that answers, stores the credential, and binds the parent's administrators",
+  async (t) => {
+    const [parent, child] = [await startParent(t), await newChild()];
+    const servers = [closedAddress, parent.address];
+    const options = {
+      invitation: invitationTo(servers),
+      ...shop,
+      id: clusterId,
+      labels: { region: 'north' },
+      adminRole: 'view',
+    };
+    t.equal(await addon.readMembership(child), undefined);
+    const membership = { ...parent.membership, servers };
+    t.strictSame([await addon.joinParent(child, options), await addon.readMembership(child)], [membership, membership]);
+    t.strictSame(
+      parent.registrations.map(({ authorization, spec }) => [authorization, spec]),
+      [
+        [
+          `Bearer ${token}`,
+          { clusterId, clusterName: 'shop', clusterNamespace: 'clusternet-shop', clusterLabels: { region: 'north' } },
+        ],
+      ],
+    );
+    const apiGroup = 'rbac.authorization.k8s.io';
+    t.hasStrict(await adminBinding(child), {
+      roleRef: { apiGroup, kind: 'ClusterRole', name: 'view' },
+      subjects: [{ apiGroup, kind: 'Group', name: 'parent:system:masters' }],
+    });
+    t.ok(await child.resource(namespaces).get({ name: 'clusternet-system' }));
+    t.ok(await child.resource(secrets).get({ namespace: 'clusternet-system', name: 'parent-cluster' }));
+    await t.rejects(addon.joinParent(child, options), {
+      code: 'ALREADY_JOINED',
+      message: `this cluster has already joined ${servers.join()} as shop: run \`flotilla clusters leave\` first`,
+    });
+
+    for (const _ of ['once', 'again']) await addon.forgetParent(child);
+    t.strictSame([await addon.readMembership(child), await adminBinding(child)], [undefined, undefined]);
+    await addon.joinParent(child, { ...options, adminRole: undefined });
+    t.equal(await adminBinding(child), undefined);
+  },
+);
+
+t.test(
+  'an interrupted join is repeated with the same ID and secret, and another parent gets another secret',
+  async (t) => {
+    const [parent, other, child] = [await startParent(t), await startParent(t, otherIdentity), await newChild()];
+    for (const one of [parent, parent, other]) {
+      one.rejection = serviceUnavailable('the hub is starting');
+      await t.rejects(addon.joinParent(child, { invitation: one.invitation, name: 'shop' }), {
+        code: 'PARENT_UNREACHABLE',
+      });
+    }
+    const [[first, second], [foreign]] = [parent.registrations, other.registrations];
+    t.match(first, { spec: { clusterId: /^[0-9a-f-]{36}$/ }, secret: /^[0-9a-f]{64}$/ });
+    t.strictSame(second, first);
+    t.not(foreign?.secret, first?.secret);
+  },
+);
+
+t.test('a join that fails says why, and leaves the cluster without a parent', async (t) => {
+  const [parent, impostor, child] = [await startParent(t), await startParent(t, otherIdentity), await newChild()];
+  const join = (options = {}) => addon.joinParent(child, { invitation: parent.invitation, name: 'shop', ...options });
+  await t.rejects(join({ adminRole: 'absent' }), { code: 404, message: /"absent" not found/ });
+  await t.rejects(join({ invitation: invitationTo([closedAddress, impostor.address]) }), {
+    code: 'PARENT_UNREACHABLE',
+    message: /^no server of the parent could be reached and verified:\n {2}.*ECONNREFUSED.*\n {2}.*certificate[^\n]*$/,
+  });
+  t.strictSame([parent.registrations, impostor.registrations], [[], []]);
+  for (const answer of [null, { namespace: 'clusternet-shop' }, { token: 'child-token' }]) {
+    parent.answer = answer;
+    await t.rejects(join(), { code: 'PARENT_UNREACHABLE', message: "the parent's answer has no credential" });
+  }
+  parent.rejection = unauthorized();
+  await t.rejects(join(), {
+    code: 'TOKEN_REJECTED',
+    message: 'the invitation has expired or was revoked: run `flotilla clusters invite` in the parent for a new one',
+  });
+  parent.rejection = forbidden({ group: '', resource: 'joining as' }, 'shop', 'the name is taken');
+  await t.rejects(join(), { code: 403, message: /the name is taken/ });
+  t.equal(await addon.readMembership(child), undefined);
+});
+
+t.test('a child is connected once the parent says that it is Ready', async (t) => {
+  const { client, server, membership } = await startParent(t);
+  await addCluster(client, shop);
+  const statuses = ['Unknown', 'True'];
+  let reads = 0;
+  server.intercept = async ({ verb }) => {
+    if (verb !== 'get' || reads++ === 0) return;
+    await merge(
+      client,
+      addon.managedClusters,
+      shop,
+      { status: { conditions: [{ type: 'Ready', status: statuses.shift() }] } },
+      { subresource: 'status' },
+    );
+  };
+  await addon.untilConnected(membership, signal);
+  t.equal(reads, 3);
+});
+
+t.test('a child that leaves is removed from the parent, unless it already was', async (t) => {
+  const parent = await startParent(t);
+  await addCluster(parent.client, shop);
+  for (const _ of ['once', 'again']) await addon.deregister(parent.membership);
+  t.strictSame(await addon.listChildren(parent.client), []);
+  parent.rejection = unauthorized();
+  await addon.deregister(parent.membership);
+  await t.rejects(addon.deregister({ ...parent.membership, servers: [closedAddress] }), { code: 'PARENT_UNREACHABLE' });
+});
+
+t.test('enabling the add-on waits until both of its APIs are available', async (t) => {
+  const server = createMemoryServer();
+  const admin = server.client();
+  const polled: (string | undefined)[] = [];
+  server.intercept = ({ verb, ref }) => void (verb === 'get' && polled.push(ref.name));
+  const enabled = addon.enableParent(admin, signal);
+  for (const { type, object } of addon.hubRegistration({ port: 7443, authority: identity.ca }).slice(1)) {
+    const { metadata } = object;
+    const untilPolled = () => until(() => polled.splice(0).includes(metadata.name));
+    await untilPolled();
+    await admin.resource(type).create({ apiVersion: type.apiVersion, kind: type.kind, ...object });
+    await untilPolled();
+    await merge(
+      admin,
+      apiServices,
+      metadata,
+      { status: { conditions: [{ type: 'Available', status: 'True' }] } },
+      { subresource: 'status' },
+    );
+  }
+  await enabled;
+  t.strictSame((await admin.resource(configMaps).get({ namespace: 'kube-system', name: 'flotilla-addons' })).data, {
+    multicluster: 'enabled',
+  });
+  t.equal(addon.agentAddon, 'multicluster-agent');
+});
+
+t.test('a cluster without the add-on has no children, and the commands say how to enable it', async (t) => {
+  const client = createMemoryServer().client();
+  t.strictSame(await addon.listChildren(client), []);
+  await t.rejects(addon.checkParent(client), {
+    code: 'ADDON_DISABLED',
+    message: 'the multicluster add-on is disabled: `flotilla clusters invite` enables it',
+  });
+  const asked: unknown[] = [];
+  await addon.checkParent(
+    clientOver(
+      { ...client.transport, get: async (ref) => asked.push(ref) },
+      { fieldManager: 'test', fence: undefined },
+    ),
+  );
+  t.strictSame(asked, [{ group: 'proxies.clusternet.io', version: 'v1alpha1', resource: '' }]);
+});
+
+t.test('children are listed in the natural order of their names, and found by name', async (t) => {
+  const client = newParent().client();
+  for (const [i, name] of ['shop-10', 'shop-9', 'depot'].entries())
+    await addCluster(client, { namespace: `clusternet-${i}`, name });
+  t.strictSame(
+    (await addon.listChildren(client)).map(({ metadata }) => metadata.name),
+    ['depot', 'shop-9', 'shop-10'],
+  );
+  t.equal((await addon.findChild(client, 'shop-9')).metadata.namespace, 'clusternet-1');
+  await t.rejects(addon.findChild(client, 'shop'), {
+    code: 'CLUSTER_NOT_FOUND',
+    message: 'there is no child shop: see `flotilla clusters list`',
+  });
+});
+
+t.test('removing a child waits until its request is gone', async (t) => {
+  const server = newParent();
+  const [client, metadata] = [server.client(), { name: `clusternet-${clusterId}` }];
+  const { apiVersion, kind } = addon.registrationRequests;
+  const requests = client.resource(addon.registrationRequests);
+  await requests.create({ apiVersion, kind, metadata, spec: { clusterId, clusterName: 'shop' } });
+  await addCluster(client, shop);
+  let reads = 0;
+  server.intercept = async ({ verb }) => void (verb === 'get' && ++reads === 2 && (await requests.delete(metadata)));
+  await addon.removeChild(client, 'shop', signal);
+  t.strictSame([reads, await addon.listChildren(client)], [2, []]);
+});
+
+t.test('a wait polls at least twice a second, and ends after two minutes or when it is aborted', async (t) => {
+  const clock = createManualClock();
+  const readsAtMs: number[] = [];
+  const read = async (): Promise<undefined> => void readsAtMs.push(clock.monotonicMs());
+  const timedOut = t.rejects(poll('the agent', read, { signal: undefined, clock }), {
+    code: 'TIMEOUT',
+    message: 'timed out waiting for the agent',
+  });
+  await clock.advance(121_000).then(() => timedOut);
+  t.strictSame([readsAtMs.slice(0, 7), readsAtMs.at(-1)], [[0, 20, 60, 140, 300, 620, 1120], 119_620]);
+  await t.rejects(poll('the agent', read, { signal: AbortSignal.abort(new Error('interrupted')), clock }), {
+    message: 'interrupted',
+  });
+});

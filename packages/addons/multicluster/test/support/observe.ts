@@ -1,0 +1,26 @@
+/** Ways to look at what the code under test has produced. */
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import type { LogFields, Logger } from '@flotilla/base';
+
+/** Returns the value as a client would receive it: without the properties that are undefined. */
+export const asJson = (value: unknown): unknown => (value === undefined ? value : JSON.parse(JSON.stringify(value)));
+
+/** Waits for work on real sockets or in a child process. The runner's time limit ends a wait that never succeeds. */
+export async function until<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
+  for (let attempt = 0; ; attempt++) {
+    const value = await read();
+    if (value) return value;
+    await (attempt < 10 ? nextTurn() : pause(3));
+  }
+}
+
+export type LogLine = readonly [level: string, message: string, fields: LogFields | undefined];
+
+/** Returns a logger that keeps all lines above the debug level. */
+export function createRecordingLogger(): Logger & { readonly lines: LogLine[] } {
+  const lines: LogLine[] = [];
+  const at = (level: string) => (message: string, fields?: LogFields) => void lines.push([level, message, fields]);
+  const logger = { lines, debug: () => undefined, info: at('info'), warn: at('warn'), error: at('error') };
+  const recording = { ...logger, child: (): Logger => recording };
+  return recording;
+}
