@@ -1,4 +1,5 @@
 /** One child's deployer between two in-memory API servers. The test writes the releases, as the parent's controller would. */
+import { deepStrictEqual } from 'node:assert';
 import { type KubeObject, applyPatchType } from '@flotilla/api';
 import { type ObjectName, type ResourceType, createMemoryServer, unlessNotFound } from '@flotilla/api-client';
 import { createManualClock, createTaskGroup, silentLogger as logger } from '@flotilla/base';
@@ -6,6 +7,7 @@ import { runDeployer } from '@flotilla/multicluster/apps';
 import type { Test } from 'tap';
 import type { HelmReleaseStatus, Release } from '../../dist/apps/kinds/objects.js';
 import { web } from './fleet.ts';
+import { noteUnabortableCalls } from './observe.ts';
 import { parentKinds, servedKinds } from './parent-kinds.ts';
 
 export const childNamespace = 'clusternet-shop';
@@ -31,16 +33,21 @@ export function startDeployer<R extends Release>(t: Test, type: ResourceType<R>,
   const parentServer = createMemoryServer({ clock, customKinds: parentKinds });
   const childServer = createMemoryServer({ clock, customKinds: servedKinds(widgetDefinition) });
   const [parent, child] = [parentServer.client(), childServer.client()];
-  const access = { kubeconfig: () => ({ kind: 'Config' }), helm };
+  const unabortable = new Set<string>();
+  const [ownParent, ownChild] = [noteUnabortableCalls(parent, unabortable), noteUnabortableCalls(child, unabortable)];
+  const access = { child: ownChild, kubeconfig: () => ({ kind: 'Config' }), helm };
   const start = () => {
     const group = createTaskGroup();
     group.run('deployer', (signal) =>
-      runDeployer({ parent, child, namespace: childNamespace, clock, logger, signal, ...access }),
+      runDeployer({ parent: ownParent, namespace: childNamespace, clock, logger, signal, ...access }),
     );
     return group;
   };
   let deployer = start();
-  t.teardown(() => deployer.close());
+  t.teardown(async () => {
+    await deployer.close();
+    deepStrictEqual([...unabortable], [], 'each call of the deployer must end when the agent stops');
+  });
   const releases = parent.resource(type);
   return {
     clock,

@@ -1,5 +1,6 @@
 /** Ways to look at what the code under test has produced. */
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { type ApiClient, type CallOptions, type ResourceRef, clientOver } from '@flotilla/api-client';
 import type { LogFields, Logger } from '@flotilla/base';
 
 /** Returns the value as a client would receive it: without the properties that are undefined. */
@@ -23,4 +24,16 @@ export function createRecordingLogger(): Logger & { readonly lines: LogLine[] } 
   const logger = { lines, debug: () => undefined, info: at('info'), warn: at('warn'), error: at('error') };
   const recording = { ...logger, child: (): Logger => recording };
   return recording;
+}
+
+/** Returns a client that adds `VERB RESOURCE` to `found` for each call without a signal. Such a call would hold up a shutdown. */
+export function noteUnabortableCalls({ transport }: ApiClient, found: Set<string>): ApiClient {
+  const verbs = (['get', 'list', 'create', 'update', 'patch', 'delete'] as const).map((verb) => {
+    const call = (ref: ResourceRef, ...rest: unknown[]): unknown => {
+      if (!(rest.at(-1) as CallOptions).signal) found.add(`${verb} ${ref.resource}`);
+      return Reflect.apply(transport[verb], transport, [ref, ...rest]);
+    };
+    return [verb, call] as const;
+  });
+  return clientOver({ ...transport, ...Object.fromEntries(verbs) }, { fieldManager: 'test', fence: undefined });
 }

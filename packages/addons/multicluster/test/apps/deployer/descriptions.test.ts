@@ -274,7 +274,7 @@ t.test('only what the agent has created is ever deleted, and never a definition 
     { fieldManager: 'person' },
   ).then(settle);
   t.strictSame(
-    await removeDeployedWork({ child, ...access, signal: new AbortController().signal }),
+    await removeDeployedWork({ ...access, signal: new AbortController().signal }),
     ['Job shop/web'],
     'a removed label is put back',
   );
@@ -377,3 +377,116 @@ t.test('capacity is counted node by node', async (t) => {
       0,
     );
 });
+
+const widgets = { group: 'example.com', version: 'v1', kind: 'Widget', plural: 'widgets', namespaced: true };
+const widget = (fields: object = {}) => ({ apiVersion: 'example.com/v1', kind: 'Widget', metadata: web, ...fields });
+
+t.test('a custom resource is applied as it is, and only its whole-numbered counters are reported', async (t) => {
+  const { deploy, get } = start(t);
+  const fields = { stringData: { a: 'b' }, aggregationRule: {}, rules: [1] };
+  await deploy(widget(fields));
+  t.hasStrict(await get(widgets), fields);
+  const cases: [status: unknown, counters: object][] = [
+    [null, {}],
+    ['fine', {}],
+    [{ replicas: 2, active: '1', failed: 0.5, other: 3 }, { replicas: 2 }],
+  ];
+  for (const [status, counters] of cases)
+    t.strictSame((await deploy(widget({ status })))?.manifestStatuses?.[0]?.observedStatus, counters);
+  await deploy({ apiVersion: 'v1', kind: 'Secret', metadata: web, data: { a: 'MQ==' } } as KubeObject);
+  t.strictSame((await get(secrets))?.data, { a: 'MQ==' });
+});
+
+t.test('each deployed kind is watched once, and its drift is undone within a second', async (t) => {
+  const { deploy, childServer, child, clock, get } = start(t);
+  const watches: string[] = [];
+  childServer.intercept = ({ verb, ref }) => void (verb === 'watch' && watches.push(ref.resource));
+  for (const [i, object] of [configMap({ a: '1' }), configMap({}, 'other'), workload()].entries())
+    await deploy(object, {}, `part-${i}`);
+  t.strictSame(watches, ['configmaps', 'deployments']);
+  for (const drift of [
+    () => merge(child, configMaps, web, { data: { a: '2' } }),
+    () => child.resource(configMaps).delete(web),
+  ]) {
+    await drift();
+    await clock.advance(400);
+    t.not((await get(configMaps))?.data?.['a'], '1', 'a fight with another controller is slowed down');
+    await clock.advance(600);
+    t.strictSame((await get(configMaps))?.data, { a: '1' });
+    await clock.advance(2000);
+  }
+});
+
+t.test('an apply that races with a scaling does not overwrite it unseen', async (t) => {
+  const { deploy, childServer, get } = start(t);
+  await deploy(workload());
+  const [before, sent] = [await get(deployments), [] as KubeObject[]];
+  childServer.intercept = ({ verb, body }) => void (verb === 'patch' && sent.push(body as KubeObject));
+  await deploy(workload({ image: 'v2' }));
+  t.strictSame(
+    sent.map(({ metadata }) => metadata.resourceVersion),
+    [before?.metadata.resourceVersion],
+  );
+});
+
+t.test('a withdrawal deletes the very object that it has checked, and its dependents with it', async (t) => {
+  const { deploy, childServer, get, summary, clock } = start(t);
+  await deploy(job);
+  const [uid, deletions] = [(await get(jobs))?.metadata.uid, new Set<string>()];
+  childServer.intercept = ({ verb, body }) => {
+    if (verb !== 'delete') return;
+    deletions.add(JSON.stringify(body));
+    throw serviceUnavailable('the store is down');
+  };
+  await deploy(job, { withdrawn: true });
+  t.equal(await summary(), 'Failure failed the store is down');
+  t.strictSame(
+    [...deletions].map((body): unknown => JSON.parse(body)),
+    [{ preconditions: { uid }, propagationPolicy: 'Background' }],
+  );
+  childServer.intercept = () => undefined;
+  t.strictSame([await clock.advance(10_000).then(() => summary()), await get(jobs)], ['ready', undefined]);
+});
+
+t.test('a failure to look at a Job does not forget that it has run', async (t) => {
+  const { deploy, childServer, child, get, summary, clock } = start(t);
+  await deploy(job);
+  childServer.intercept = ({ verb }) =>
+    verb === 'get' ? Promise.reject(serviceUnavailable('the store is down')) : undefined;
+  await child.resource(jobs).delete(web, { propagationPolicy: 'Background' });
+  t.equal(await clock.advance(600_000).then(() => summary()), 'Failure failed the store is down');
+  childServer.intercept = () => undefined;
+  t.strictSame(
+    [await clock.advance(11_000).then(() => summary()), await get(jobs)],
+    ['Success ready it was deleted', undefined],
+  );
+});
+
+t.test('a cut link holds up no work, and the report follows within seconds of its return', async (t) => {
+  const { deploy, parentServer, get, summary, clock } = start(t);
+  parentServer.intercept = ({ verb }) =>
+    verb === 'update' ? Promise.reject(serviceUnavailable('the link is cut')) : undefined;
+  t.strictSame([await deploy(configMap({ a: '1' })), (await get(configMaps))?.data], [undefined, { a: '1' }]);
+  await clock.advance(200_000);
+  parentServer.intercept = () => undefined;
+  t.equal(await clock.advance(4000).then(() => summary()), 'Success ready');
+});
+
+t.test(
+  'a new annotation makes the agent look at the object again, and a new Description starts without the old report',
+  async (t) => {
+    const { deploy, parent, childServer, settle, child, get } = start(t);
+    await deploy(job);
+    const calls: string[] = [];
+    childServer.intercept = ({ verb }) => void calls.push(verb);
+    const at = { namespace: childNamespace, name: 'web' };
+    await merge(parent, descriptions, at, { metadata: { labels: { a: 'b' } } }).then(settle);
+    t.strictSame(calls, []);
+    await merge(parent, descriptions, at, { metadata: { annotations: { a: 'b' } } }).then(settle);
+    t.strictSame([...new Set(calls)], ['get']);
+    await parent.resource(descriptions).delete(at).then(settle);
+    await child.resource(jobs).delete(web, { propagationPolicy: 'Background' });
+    await deploy(job);
+    t.ok(await get(jobs));
+  },
+);

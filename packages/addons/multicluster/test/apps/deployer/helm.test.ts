@@ -337,11 +337,29 @@ t.test('a chart is as healthy as its worst object, and is polled every 2 s while
 });
 
 t.test('removing the work of a former parent uninstalls its charts, and no others', async (t) => {
-  const { record, child, access, helm } = start(t);
+  const { record, access, helm } = start(t);
   for (const version of [1, 2]) await record(version, { [digestLabel]: `abc-${version}` });
   await record(3, { name: 'foreign' });
   t.strictSame(
-    [await removeDeployedWork({ child, ...access, signal }), helm.takeCalls()],
+    [await removeDeployedWork({ ...access, signal }), helm.takeCalls()],
     [['Helm release shop/web'], ['uninstall web --namespace=shop']],
   );
+});
+
+t.test('a Job of a chart counts towards its health while it exists', async (t) => {
+  const template = { spec: { restartPolicy: 'Never', containers: [{ name: 'main', image: 'v1' }] } } as const;
+  const job = { apiVersion: 'batch/v1', kind: 'Job', metadata: web, spec: { template } } as const;
+  const { deploy, child } = start(t, job);
+  await child.resource(jobs).create(job);
+  t.hasStrict((await deploy()).status, { state: 'waiting', reason: 'Job shop/web: 0 of 1 completions' });
+});
+
+t.test('a failed attempt is repeated after seconds, not at once', async (t) => {
+  const { deploy, record, childServer, clock } = start(t);
+  await record(1, {});
+  await deploy();
+  let attempts = 0;
+  childServer.intercept = ({ verb }) => void (verb === 'list' && attempts++);
+  await clock.advance(30_000);
+  t.ok(attempts >= 2 && attempts <= 5, `${attempts} attempts in 30 s`);
 });

@@ -1,17 +1,25 @@
 /** What the parent's controller writes into the children's namespaces. No agent runs: the test reports for them. */
 import { type KubeObject, applyPatchType, events, leaderFenced, secrets, serviceUnavailable } from '@flotilla/api';
-import { type ObjectName, type ResourceType, createMemoryServer } from '@flotilla/api-client';
+import {
+  type ObjectName,
+  type ResourceType,
+  type Transport,
+  clientOver,
+  createMemoryServer,
+} from '@flotilla/api-client';
 import { type ControllerTerm, runTerm } from '@flotilla/api-client/controller';
-import { createManualClock, markHandled, silentLogger as logger } from '@flotilla/base';
+import { createManualClock, markHandled, silentLogger as logger, sleep } from '@flotilla/base';
 import { managedClusters } from '@flotilla/multicluster';
 import * as apps from '@flotilla/multicluster/apps';
 import t, { type Test } from 'tap';
 import { overBudget } from '../../../dist/apps/hub/budget.js';
-import type { Caches } from '../../../dist/apps/hub/caches.js';
+import { siteWriter } from '../../../dist/apps/hub/site-writer.js';
+import { type Caches, createCaches } from '../../../dist/apps/hub/caches.js';
 import type { Release } from '../../../dist/apps/kinds/objects.js';
 import type { SitePlan } from '../../../dist/apps/plan/rollout.js';
 import { configMap, merge, web, workload } from '../../support/fleet.ts';
 import { parentKinds } from '../../support/parent-kinds.ts';
+import { deployment, service, site } from '../../support/sites.ts';
 
 const prefix = 'multicluster.flotilla.dev';
 const chartFeed = { apiVersion: 'apps.clusternet.io/v1alpha1', kind: 'HelmChart', ...web };
@@ -23,7 +31,11 @@ async function startHub(t: Test, ...clusters: readonly string[]) {
   const [clock, stop] = [createManualClock(), new AbortController()];
   const server = createMemoryServer({ clock, customKinds: parentKinds });
   const parent = server.client();
-  const setup = (term: ControllerTerm): void => apps.setUpAppsHub(term, term.informer(managedClusters));
+  let caches: Caches | undefined;
+  const setup = (term: ControllerTerm): void => {
+    apps.setUpAppsHub(term, term.informer(managedClusters));
+    caches = createCaches(term);
+  };
   const term = runTerm({ client: parent, signal: stop.signal }, { setup, eventSource: 'hub', clock, logger });
   markHandled(term);
   t.teardown(() => (stop.abort(), Promise.allSettled([term])));
@@ -50,6 +62,8 @@ async function startHub(t: Test, ...clusters: readonly string[]) {
     server,
     parent,
     term,
+    /** Returns caches like the controller's own. */
+    caches: () => caches as Caches,
     settle,
     apply,
     addCluster,
@@ -317,4 +331,145 @@ t.test('the Subscriptions of a namespace may deploy 256 MiB, and may always shri
   t.strictSame(problem(limit - 4099, { update }, { update }), tooLarge);
   t.equal(problem(2 * limit, { update, release: ofBytes(2050) }), undefined);
   t.strictSame(problem(2 * limit, { update, release: ofBytes(2049) }), tooLarge);
+});
+
+t.test('a namespace that is over its budget may still change or drop the feeds of a Base, but add none', async (t) => {
+  const writer = siteWriter({ client: createMemoryServer().client(), recorder: undefined as never }, 'shop/web');
+  const writesFor = (before: readonly (typeof service)[] | undefined, mayGrow: boolean): number => {
+    const plan = {
+      site: site('a', { base: before && { feeds: before } }),
+      base: { feeds: [service], role: 'Away' },
+      deliveries: new Map(),
+      surplus: [],
+    } as const;
+    return writer.steer(plan, { mayGrow }).length;
+  };
+  t.strictSame(
+    [undefined, [], [deployment], [deployment, service]].map((before) => writesFor(before, false)),
+    [0, 0, 1, 1],
+  );
+  t.equal(writesFor([], true), 1);
+});
+
+t.test("a namespace's stored releases count towards its budget, until they are gone", async (t) => {
+  const { subscribe, store, apply, condition, list, parent, clock, caches } = await startHub(t, 'a');
+  const feed = apps.feedOf(workload());
+  const annotations = { [`${prefix}/subscription`]: 'shop/other', [`${prefix}/bytes`]: `${256 * 2 ** 20}` };
+  const filler = { namespace: 'clusternet-elsewhere', name: 'filler', annotations };
+  await apply(apps.descriptions, filler, { spec: { deployer: 'Generic', feed, raw: ['e30='] } });
+  t.strictSame(
+    caches()
+      .descriptions.list()
+      .map(({ spec, metadata }) => [JSON.stringify(spec), metadata.managedFields]),
+    [[JSON.stringify({ deployer: 'Generic', feed }), undefined]],
+    'the cache keeps no content',
+  );
+  await store(workload()).then(() => subscribe([feed]));
+  t.match(await condition(), /^TooLarge: /);
+  t.strictSame([await list(apps.bases), (await list(apps.descriptions)).length], [[], 1]);
+  await parent.resource(apps.descriptions).delete(filler);
+  await clock.advance(6000);
+  t.match(await condition(), /^Progressing: /);
+});
+
+t.test('the Subscriptions of one namespace take turns, and hold up no other namespace', async (t) => {
+  const { apply, server, settle } = await startHub(t);
+  const [started, finishers] = [[] as (string | undefined)[], [] as (() => void)[]];
+  server.intercept = ({ ref }) => {
+    if (ref.subresource !== 'status') return undefined;
+    started.push(ref.name);
+    return new Promise((resolve) => void finishers.push(resolve));
+  };
+  const subscribe = (name: string, namespace = 'shop') =>
+    apply(apps.subscriptions, { namespace, name }, { spec: { feeds: [], subscribers: [] } });
+  const finishOldest = async (): Promise<void> => settle().then(finishers.shift()).then(settle);
+  await subscribe('first');
+  await subscribe('second');
+  t.strictSame(started, ['first']);
+  await finishOldest();
+  await subscribe('third');
+  await subscribe('foreign', 'depot');
+  t.strictSame(started, ['first', 'second', 'foreign']);
+  await finishOldest();
+  t.strictSame(started, ['first', 'second', 'foreign', 'third']);
+  for (const finish of finishers) finish();
+});
+
+t.test("a report reaches the Subscription's status after a quarter of a second", async (t) => {
+  const { subscribe, store, list, parent, clock, condition } = await startHub(t, 'a');
+  await store(workload()).then(() => subscribe([apps.feedOf(workload())]));
+  for (const { metadata } of await list(apps.descriptions))
+    await merge(
+      parent,
+      apps.descriptions,
+      metadata,
+      { status: { observedGeneration: 1, state: 'ready' } },
+      { subresource: 'status' },
+    );
+  t.match(await clock.advance(250).then(condition), /^Progressing: /);
+  t.match(await clock.advance(0.3).then(condition), /^Ready: /);
+});
+
+t.test('a pass waits until its caches show its last writes', async (t) => {
+  const clock = createManualClock();
+  const { transport } = createMemoryServer({ clock, customKinds: parentKinds }).client();
+  const [stop, lagging, writes] = [new AbortController(), new AbortController(), [] as string[]];
+  const slow: Transport = {
+    ...transport,
+    async *watch(ref, options) {
+      for await (const event of transport.watch(ref, options)) {
+        if (ref.resource === 'descriptions') await sleep(clock, 60_000, lagging.signal);
+        yield event;
+      }
+    },
+    create: (ref, body, options) => (writes.push(ref.resource), transport.create(ref, body, options)),
+  };
+  const client = clientOver(slow, { fieldManager: 'test', fence: undefined });
+  const setup = (term: ControllerTerm): void => apps.setUpAppsHub(term, term.informer(managedClusters));
+  const term = runTerm({ client, signal: stop.signal }, { setup, eventSource: 'hub', clock, logger });
+  t.teardown(() => (stop.abort(), lagging.abort(), term));
+  const { apiVersion, kind } = managedClusters;
+  await client
+    .resource(managedClusters)
+    .create({
+      apiVersion,
+      kind,
+      metadata: { namespace: 'clusternet-a', name: 'a' },
+      spec: { clusterId: '0a1b2c3d-0000-4000-8000-123456789abc' },
+    });
+  await client.resource(apps.manifests).create(apps.manifestOf('deployments', workload()));
+  const subscriptions = client.resource(apps.subscriptions);
+  await subscriptions.create({
+    apiVersion: chartFeed.apiVersion,
+    kind: 'Subscription',
+    metadata: web,
+    spec: { feeds: [deployment], subscribers: [{ clusterAffinity: {} }] },
+  });
+  await clock.advance(1000);
+  t.strictSame(
+    [writes.filter((resource) => resource === 'descriptions').length, (await subscriptions.get(web)).status],
+    [1, undefined],
+  );
+  lagging.abort();
+  await clock.advance(100);
+  t.equal((await subscriptions.get(web)).status?.desiredReleases, 1);
+});
+
+t.test("after a cluster's first failed write, its later feeds wait", async (t) => {
+  const { subscribe, store, apply, list, condition } = await startHub(t, 'a');
+  const templates = ['first', 'second', 'third'].map((name) => configMap({}, name));
+  for (const template of templates) await store(template);
+  const feeds = templates.map(apps.feedOf);
+  await apply(
+    apps.localizations,
+    { namespace: 'clusternet-a', name: 'bad' },
+    { spec: { feed: feeds[1], overrides: [{ type: 'MergePatch', value: '[]' }] } },
+  );
+  await subscribe(feeds);
+  t.strictSame(
+    (await list(apps.descriptions)).map(({ spec }) => spec.feed.name),
+    ['first'],
+  );
+  t.equal(await condition(), 'Failed: cluster a: Localization bad, override 0: the value must be a mapping');
+  t.hasStrict(await list(events), [{ reason: 'OverrideFailed' }]);
 });
