@@ -1,14 +1,136 @@
-/** The differences from Kubernetes that docs/divergence.md accepts. */
+/**
+ * The differences from Kubernetes that docs/divergence.md accepts, and the checks that keep that list narrow: each pattern names a field
+ * or a message, is shown by a fixed witness in every run, and covers at most its share of the random sample.
+ */
 import { readFileSync } from 'node:fs';
 
-/** Reads the patterns in the first column of the table under `### heading`. In a pattern, `*` stands for any text. */
-export function acceptedUnder(heading: string): (difference: string) => boolean {
-  const document = readFileSync(new URL('../../docs/divergence.md', import.meta.url), 'utf8');
+/** One difference between the two sides, as the tools print it. */
+export interface Observation {
+  readonly kind: string;
+  /** The field or the message, and how it differs. */
+  readonly difference: string;
+  /** The title of the request; in a history, the name of the object. */
+  readonly on: string;
+}
+
+/** One row of a table of accepted differences. */
+export interface Pattern {
+  /** The row's first cells, for messages. */
+  readonly text: string;
+  /** The largest part of the random requests or histories that it may cover, from 0 to 1. */
+  readonly maxShare: number;
+  matches(observation: Observation): boolean;
+}
+
+/** The cell `kinds` may use these names beside those of kinds. */
+const kindGroups: Readonly<Record<string, readonly string[]>> = {
+  workloads: ['CronJob', 'DaemonSet', 'Deployment', 'Job', 'ReplicaSet', 'ReplicationController', 'StatefulSet'],
+};
+
+/** These words say how two answers differ, but not where. A pattern needs more than them. */
+const generalWords =
+  /\b(?:accepts|rejects|code|message|object|managers|writes|adds|lacks|changes|Apply|Update|for|Kubernetes|Flotilla|absent|\d+)\b/gu;
+
+function compileGlob(glob: string): RegExp {
+  return new RegExp(`^${glob.replace(/[$()+.?[\\\]^{|}]/gu, '\\$&').replaceAll('*', '.*')}$`, 'u');
+}
+
+const codeSpansIn = (cell: string): readonly string[] => [...cell.matchAll(/`([^`]+)`/gu)].map(([, span = '']) => span);
+
+function parseRow(row: string): Pattern {
+  const [, kindsCell = '', differenceCell = '', onCell = '', shareCell = ''] = row
+    .split('|')
+    .map((cell) => cell.trim());
+  const text = [kindsCell, differenceCell, onCell && `on ${onCell}`].filter(Boolean).join(' ');
+  const invalid = (problem: string): Error => new Error(`docs/divergence.md: the pattern ${text} ${problem}`);
+  if (!/^\w+(?:, \w+)*$/u.test(kindsCell)) throw invalid('must list its kinds, or say "any"');
+  const kinds = kindsCell.split(', ').flatMap((name) => kindGroups[name] ?? name);
+  const [glob, ...others] = codeSpansIn(differenceCell);
+  if (glob === undefined || others.length > 0) throw invalid('must have exactly one difference');
+  if (glob.startsWith('*') || !/[a-z]{3}/iu.test(glob.replace(generalWords, '')))
+    throw invalid('must name a field or a message');
+  const percent = Number(/^([\d.]+) %$/u.exec(shareCell)?.[1]);
+  if (!(percent > 0 && percent <= 100)) throw invalid('must have a maximum share, such as "0.1 %"');
+  const [difference, contexts] = [compileGlob(glob), codeSpansIn(onCell).map(compileGlob)];
+  return {
+    text,
+    maxShare: percent / 100,
+    matches: (seen) =>
+      (kindsCell === 'any' || kinds.includes(seen.kind)) &&
+      difference.test(seen.difference) &&
+      (contexts.length === 0 || contexts.some((context) => context.test(seen.on))),
+  };
+}
+
+/**
+ * Reads the tables under a heading of a Markdown document. Their columns are `kinds`, `difference`, `on`, `at most` and `why`.
+ * @throws Error if the heading is missing, or if a row is not narrow
+ */
+export function parsePatterns(document: string, heading: string): readonly Pattern[] {
   const section = document.split(/^#+ /mu).find((text) => text.startsWith(`${heading}\n`));
   if (section === undefined) throw new Error(`docs/divergence.md has no section "${heading}"`);
-  const cells = section.split('\n').flatMap((line) => (line.startsWith('|') ? [line.split('|')[1] ?? ''] : []));
-  const patterns = [...cells.join('').matchAll(/`([^`]+)`/gu)].map(([, pattern = '']) => {
-    return new RegExp(`^${pattern.replace(/[$()+.?[\\\]^{|}]/gu, '\\$&').replaceAll('*', '.*')}$`, 'u');
-  });
-  return (difference) => patterns.some((pattern) => pattern.test(difference));
+  return section
+    .split('\n')
+    .filter((line) => line.startsWith('|') && !/^\| (?:kinds |-)/u.test(line))
+    .map(parseRow);
+}
+
+export function readPatterns(heading: string): readonly Pattern[] {
+  return parsePatterns(readFileSync(new URL('../../docs/divergence.md', import.meta.url), 'utf8'), heading);
+}
+
+/** The place of a difference in a run: a witness, or one step of a random case. A history counts as a case of one step. */
+export type Origin = 'witness' | { readonly case: number | string; readonly step: number };
+
+export interface Tally {
+  /** Returns true if a pattern accepts the difference, and counts it for every pattern that does. */
+  accept(observation: Observation, origin: Origin): boolean;
+  /** Returns a line for each pattern that no witness has shown. */
+  describeUnwitnessed(): readonly string[];
+  /** Returns a line for each pattern that covers more than its share of `sampleSize` random requests or histories. */
+  describeExcesses(sampleSize: number): readonly string[];
+}
+
+/** The largest count that chance explains: three standard deviations above the expected one, and two more for a small sample. */
+export function allowedCount(maxShare: number, sampleSize: number): number {
+  const expected = maxShare * sampleSize;
+  return Math.floor(expected + 3 * Math.sqrt(expected) + 2);
+}
+
+/** One odd object can make all later requests of its case differ, so the case with the most matches counts as one. */
+function countMatches(stepsByCase: ReadonlyMap<unknown, ReadonlySet<number>>): number {
+  const counts = [...stepsByCase.values()].map(({ size }) => size).sort((a, b) => b - a);
+  return counts.reduce((sum, count, rank) => sum + (rank === 0 ? 1 : count), 0);
+}
+
+export function createTally(patterns: readonly Pattern[]): Tally {
+  const rows = patterns.map((pattern) => ({
+    pattern,
+    isWitnessed: false,
+    stepsByCase: new Map<unknown, Set<number>>(),
+  }));
+  return {
+    accept(observation, origin) {
+      const matching = rows.filter(({ pattern }) => pattern.matches(observation));
+      for (const row of matching) {
+        if (origin === 'witness') row.isWitnessed = true;
+        else row.stepsByCase.set(origin.case, (row.stepsByCase.get(origin.case) ?? new Set<number>()).add(origin.step));
+      }
+      return matching.length > 0;
+    },
+    describeUnwitnessed: () =>
+      rows
+        .filter(({ isWitnessed }) => !isWitnessed)
+        .map(
+          ({ pattern }) =>
+            `No witness matches the pattern ${pattern.text}: delete it from docs/divergence.md, or add a witness.`,
+        ),
+    describeExcesses: (sampleSize) =>
+      rows.flatMap(({ pattern, stepsByCase }) => {
+        const [count, allowed] = [countMatches(stepsByCase), allowedCount(pattern.maxShare, sampleSize)];
+        return count > allowed
+          ? [`The pattern ${pattern.text} covers ${count} of ${sampleSize}, and its share allows ${allowed}.`]
+          : [];
+      }),
+  };
 }

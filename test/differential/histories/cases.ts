@@ -1,4 +1,7 @@
-/** Histories in which Flotilla once differed from Kubernetes, or that wait for a timer which random ones leave out. */
+/**
+ * The fixed histories: those in which Flotilla once differed from Kubernetes, those that wait for a timer which random ones leave out,
+ * and the witnesses of the accepted differences.
+ */
 import {
   daemonSets,
   deployments,
@@ -13,7 +16,17 @@ import {
   statefulSets,
   storageClasses,
 } from '@flotilla/api';
-import { type Step, create, endTermination, onPod, patch, remove, setTemplate, together } from './steps.ts';
+import {
+  type Step,
+  awaitBlockedDeletion,
+  create,
+  endTermination,
+  onPod,
+  patch,
+  remove,
+  setTemplate,
+  together,
+} from './steps.ts';
 import { type History, claimSpec, jobTemplate, selector, templateOf, yearlyCronJob } from './subjects.ts';
 
 const template = templateOf('one');
@@ -96,6 +109,33 @@ const steps: Record<string, History['stepsIn']> = {
     create(services, 'web', { spec: { ports: [{ port: 80 }] } }),
     create(endpoints, 'web', { subsets: [{ addresses: [{ ip: '192.0.2.1' }], ports: [{ port: 80 }] }] }),
     remove(services, 'web'),
+  ],
+  'a foreground deletion waits for a terminating pod': () => [
+    create(replicaSets, 'web', { spec: { selector, template } }),
+    onPod('terminate slowly', 0),
+    remove(replicaSets, 'web', 'Foreground'),
+    awaitBlockedDeletion,
+  ],
+  'a running Job is suspended': () => [
+    create(jobs, 'web', { spec: { template: jobTemplate } }),
+    patch(jobs, 'web', { spec: { suspend: true } }),
+  ],
+  'a mirrored EndpointSlice is reused for another port': () => [
+    create(services, 'web', { spec: { ports: [{ port: 80 }] } }),
+    create(endpoints, 'web', { subsets: [{ addresses: [{ ip: '192.0.2.1' }], ports: [{ port: 80 }] }] }),
+    patch(endpoints, 'web', { subsets: [{ addresses: [{ ip: '192.0.2.1' }], ports: [{ port: 81 }] }] }),
+  ],
+  'a Deployment without replicas is rolled back': () => [
+    deployment({ replicas: 0 }),
+    setTemplate(deployments, 'web', templateOf('two')),
+    setTemplate(deployments, 'web', template),
+  ],
+  'a pod lacks its claim': () => [
+    create(
+      pods,
+      'web',
+      templateOf('one', { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'absent' } }] }),
+    ),
   ],
 };
 

@@ -7,7 +7,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ApiError, type KubeObject, namespaces } from '@flotilla/api';
 import { isUnreachable } from '@flotilla/api-client';
-import { describe, differencesOf } from './differences.ts';
+import type { Observation } from '../accepted.ts';
+import { describe, differencesOf, toObservation } from './differences.ts';
 import type { Both, Plane } from './planes.ts';
 import { restless } from './rest.ts';
 import { type Scene, type Step, create } from './steps.ts';
@@ -29,6 +30,8 @@ export interface Verdict {
 }
 
 export interface CompareOptions {
+  /** Returns true for a difference that is accepted. It may be asked many times about the same one. */
+  readonly accept: (observation: Observation, history: History) => boolean;
   /** How many histories run at a time. */
   readonly concurrency: number;
   /** For each run of a history: how long the planes may differ without any change. It must exceed a Job's backoff. */
@@ -43,7 +46,7 @@ const noAnswer = 'none';
 export async function compareHistories(
   planes: Both<Plane>,
   histories: readonly History[],
-  { concurrency, timeoutsSeconds = [45, 60, 120] }: CompareOptions,
+  { accept, concurrency, timeoutsSeconds = [45, 60, 120] }: CompareOptions,
 ): Promise<readonly Verdict[]> {
   let runs = 0;
   const verdicts: Verdict[] = [];
@@ -51,7 +54,12 @@ export async function compareHistories(
     const mismatches: Mismatch[] = [];
     for (const seconds of timeoutsSeconds) {
       const place = { namespace: `history-${++runs}`, hostPort: 1024 + runs };
-      const mismatch = await run(planes, { history, place, timeoutMs: seconds * 1000 });
+      const mismatch = await run(planes, {
+        history,
+        place,
+        timeoutMs: seconds * 1000,
+        accept: (seen) => accept(seen, history),
+      });
       if (!mismatch) return { history: history.name, agrees: true, mismatches };
       mismatches.push(mismatch);
     }
@@ -69,12 +77,14 @@ interface Run {
   readonly history: History;
   readonly place: Place;
   readonly timeoutMs: number;
+  readonly accept: (observation: Observation) => boolean;
 }
 
-async function run(planes: Both<Plane>, { history, place, timeoutMs }: Run): Promise<Mismatch | undefined> {
+async function run(planes: Both<Plane>, { history, place, timeoutMs, accept }: Run): Promise<Mismatch | undefined> {
   const { namespace } = place;
   const viewers = { real: viewer(planes.real, namespace), flotilla: viewer(planes.flotilla, namespace) };
   const sceneOn = (maker: keyof typeof planes): Scene => ({
+    maker,
     client: planes[maker].client,
     namespace,
     objects: objectsIn(viewers[maker]()),
@@ -85,7 +95,7 @@ async function run(planes: Both<Plane>, { history, place, timeoutMs }: Run): Pro
     const [real, flotilla] = await Promise.all([answerTo(step, sceneOn('real')), answerTo(step, sceneOn('flotilla'))]);
     const differences =
       real === flotilla && real !== noAnswer
-        ? await untilRest({ planes, viewers, namespace }, timeoutMs)
+        ? await untilRest({ planes, viewers, namespace, accept }, timeoutMs)
         : [describe({ object: 'the', path: 'answer', real, flotilla })];
     if (differences.length > 0) return { steps, differences };
   }
@@ -105,7 +115,7 @@ async function answerTo(step: Step, scene: Scene): Promise<string> {
   }
 }
 
-interface Watched {
+interface Watched extends Pick<Run, 'accept'> {
   readonly planes: Both<Plane>;
   readonly viewers: Both<() => View>;
   readonly namespace: string;
@@ -136,11 +146,12 @@ function versionsOf({ planes, namespace }: Watched): string {
     .join();
 }
 
-function objectionsTo({ viewers }: Watched): readonly string[] {
+function objectionsTo({ viewers, accept }: Watched): readonly string[] {
   const views = { real: viewers.real(), flotilla: viewers.flotilla() };
   const unrest = Object.entries(views).flatMap(([maker, view]) => {
     const object = restless(objectsIn(view));
     return object ? [`${object.kind} ${object.metadata.name} is not at rest on the ${maker} plane`] : [];
   });
-  return [...differencesOf(views).map(describe), ...unrest];
+  const unaccepted = differencesOf(views).filter((difference) => !accept(toObservation(difference)));
+  return [...unaccepted.map(describe), ...unrest];
 }

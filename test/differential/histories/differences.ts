@@ -1,5 +1,5 @@
-/** The differences between two views, without those that are accepted or that come from a race in Kubernetes. */
-import { acceptedUnder } from '../accepted.ts';
+/** The differences between two views, without those that come from a race in Kubernetes. */
+import type { Observation } from '../accepted.ts';
 import type { Both } from './planes.ts';
 import type { View } from './view.ts';
 
@@ -9,8 +9,6 @@ export interface Difference extends Both<string | undefined> {
   /** Empty if only one side has the object. */
   readonly path: string;
 }
-
-const isAccepted = acceptedUnder('Accepted differences in histories');
 
 /** Kubernetes also records these events when one of its caches lags, so it may have them where Flotilla does not. */
 const eventsOfLostRaces = /^(CronJob .* events\[(Missing|Unexpected)Job\]|StatefulSet .* events\[FailedUpdate\])$/;
@@ -33,13 +31,18 @@ export function differencesOf({ real, flotilla }: Both<View>): readonly Differen
       if (!theirs || !ours) return [{ object, path: '', real: theirs && 'exists', flotilla: ours && 'exists' }];
       return keysOf(theirs, ours).map((path) => ({ object, path, real: theirs.get(path), flotilla: ours.get(path) }));
     })
-    .filter((one) => one.real !== one.flotilla && !isLostRace(one) && !isAccepted(describe(one)));
+    .filter((one) => one.real !== one.flotilla && !isLostRace(one));
 }
 
 function keysOf(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>): readonly string[] {
   return [...new Set([...a.keys(), ...b.keys()])];
 }
 
-export function describe({ object, path, real = 'absent', flotilla = 'absent' }: Difference): string {
-  return `${object} ${path}: Kubernetes ${real}, Flotilla ${flotilla}`;
+export function toObservation({ object, path, real = 'absent', flotilla = 'absent' }: Difference): Observation {
+  const [kind = '', ...name] = object.split(' ');
+  return { kind, on: name.join(' '), difference: `${path}: Kubernetes ${real}, Flotilla ${flotilla}` };
+}
+
+export function describe(difference: Difference): string {
+  return `${difference.object} ${toObservation(difference).difference}`;
 }

@@ -5,28 +5,34 @@
 import { fullSizeOnly, seed } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
+import { type Observation, createTally, readPatterns } from '../accepted.ts';
 import { cases } from './cases.ts';
 import { compareHistories } from './compare.ts';
 import { startPlanes } from './planes.ts';
-import { randomHistory } from './subjects.ts';
+import { type History, randomHistory } from './subjects.ts';
 
 const count = Number(process.env['HISTORIES'] ?? 110);
 
 t.test('both control planes come to the same state', { skip: controlPlaneMissing() }, async (t) => {
   const planes = await startPlanes(t);
-  async function compare(t: Test, histories: Parameters<typeof compareHistories>[1]): Promise<void> {
-    const verdicts = await compareHistories(planes, histories, { concurrency: 25 });
+  const tally = createTally(readPatterns('Accepted differences in histories'));
+  const accept = (observation: Observation, history: History): boolean =>
+    tally.accept(observation, cases.includes(history) ? 'witness' : { case: history.name, step: 0 });
+  async function compare(t: Test, histories: readonly History[]): Promise<void> {
+    const verdicts = await compareHistories(planes, histories, { accept, concurrency: 25 });
     for (const { history, agrees, mismatches } of verdicts) {
       t.ok(agrees, history, { mismatch: mismatches.at(-1) });
       if (!agrees) continue;
       for (const { differences } of mismatches) t.comment(`${history} differed in one run: ${differences.join('; ')}`);
     }
   }
-  await t.test('after the fixed histories', (t) => compare(t, cases));
-  await t.test('after random histories', fullSizeOnly, (t) =>
-    compare(
-      t,
-      Array.from({ length: count }, (_, i) => randomHistory(seed + i)),
-    ),
-  );
+  await t.test('after the fixed histories', async (t) => {
+    await compare(t, cases);
+    t.same(tally.describeUnwitnessed(), [], 'every accepted difference still exists');
+  });
+  await t.test('after random histories', fullSizeOnly, async (t) => {
+    const histories = Array.from({ length: count }, (_, i) => randomHistory(seed + i));
+    await compare(t, histories);
+    t.same(tally.describeExcesses(count), [], 'no accepted difference exceeds its share');
+  });
 });

@@ -1,8 +1,11 @@
 /** The steps of a history: the actions of a user or a kubelet. */
-import { type KubeObject, type Pod, isFinished, isTerminating, nodes, pods, timestamp } from '@flotilla/api';
+import { type KubeObject, type Pod, events, isFinished, isTerminating, nodes, pods, timestamp } from '@flotilla/api';
 import { type ApiClient, type ResourceType, evictPod } from '@flotilla/api-client';
+import type { Maker } from '../../control-plane/control-plane.ts';
+import { until } from '../../e2e/support/until.ts';
 
 export interface Scene {
+  readonly maker: Maker;
   readonly client: ApiClient;
   readonly namespace: string;
   /** In an order in which the pods of both planes correspond. */
@@ -137,6 +140,16 @@ export function onPod(verb: PodVerb, index: number): Step {
     },
   };
 }
+
+/** Only Flotilla reports a blocked deletion, and only after 10 s. */
+export const awaitBlockedDeletion: Step = {
+  title: 'Flotilla reports a blocked deletion',
+  async run({ maker, client, namespace }) {
+    const isReported = async (): Promise<boolean> =>
+      (await client.resource(events).list({ namespace })).items.some(({ reason }) => reason === 'DeletionBlocked');
+    if (maker === 'flotilla') await until('a deletion is reported as blocked', isReported, 300);
+  },
+};
 
 /** Ends one pod only: a controller that sees the ends of two pods in either order may decide differently. */
 export const endTermination: Step = {

@@ -10,6 +10,7 @@ import { drawCase } from './draw-case.ts';
 import type { Case } from './exchange.ts';
 import type { Seed } from './seeds.ts';
 import { publishedBy, startRealServer } from './servers.ts';
+import { isWitness, listWitnesses, sendWitness } from './witness-case.ts';
 
 const casesAtOnce = 8;
 
@@ -19,17 +20,20 @@ export interface Selection {
   readonly only?: readonly number[] | undefined;
 }
 
-/** Without end, unless cases are selected. */
+/** Yields the witnesses, and then random cases without end, unless cases are selected. */
 export async function* realCases(
   t: Teardown,
   { seed, seeds, only, writes = 24 }: Selection & { readonly seed: number; readonly writes?: number },
 ): AsyncGenerator<Case, void, void> {
   const send = await startRealServer(t, seeds);
   const source = { seed, seeds, writes, send, published: await publishedBy(send, seeds) };
-  yield* overlapped(only ?? count(), (index) => drawCase(source, index));
+  yield* overlapped(only ?? allIndexes(seeds), (index) =>
+    isWitness(index) ? sendWitness(send, index) : drawCase(source, index),
+  );
 }
 
-function* count(): Generator<number> {
+function* allIndexes(seeds: readonly Seed[]): Generator<number> {
+  yield* listWitnesses(seeds);
   for (let index = 0; ; index++) yield index;
 }
 
@@ -52,13 +56,14 @@ export async function* overlapped<T, R>(
   }
 }
 
-/** Writes cases with `requests` requests in all, one a line. Kind and index stand in front, so that a reader can skip a line unparsed. */
+/** Writes cases with `requests` random requests in all, one a line. Kind and index stand in front, so that a reader can skip a line unparsed. */
 export async function record(cases: AsyncIterable<Case>, file: string, requests: number): Promise<void> {
   const gzip = createGzip();
   const written = pipeline(gzip, createWriteStream(file));
   let left = requests;
   for await (const one of cases) {
     if (!gzip.write(`${one.kind} ${one.index} ${JSON.stringify(one)}\n`)) await once(gzip, 'drain');
+    if (isWitness(one.index)) continue;
     left -= one.exchanges.length;
     if (left <= 0) break;
   }

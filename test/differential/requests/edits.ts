@@ -28,6 +28,13 @@ export function editText({ path, value }: Edit): string {
   return `${place} = ${JSON.stringify(value).replace(/a{64,}/gu, ({ length }) => `a×${length}`)}`;
 }
 
+/** The inverse of `editText`, for keys without dots and brackets. */
+export function parseEdit(text: string): Edit {
+  const [, place = '', json] = /^(?:without )?(\S+)(?: = (.*))?$/u.exec(text) ?? [];
+  const path = [...place.matchAll(/\.([^.[]+)|\[(\d+)\]/gu)].map(([, key, index]) => key ?? Number(index));
+  return { path, value: json === undefined ? undefined : JSON.parse(json) };
+}
+
 /** The paths of the values that pass `test`, as in `.spec.containers[].args`. Absent fields of structs are tested too. */
 function pathsWhere(
   test: (schema: Schema, value: unknown) => boolean,

@@ -1,9 +1,10 @@
 /** Counts the differences of a run by signature, and keeps the shortest example of each. */
-import { acceptedUnder } from '../accepted.ts';
+import { type Tally, createTally, readPatterns } from '../accepted.ts';
 import { overlapped } from './cases.ts';
 import { type Difference, isMinor } from './compare.ts';
 import { type Case, type Send, isEffective, isSuccess } from './exchange.ts';
 import { type Compared, replayCase } from './replay-case.ts';
+import { isWitness } from './witness-case.ts';
 
 export interface Finding {
   /** The aspect and the place, in which a pod spec or a job spec stands for all its positions. */
@@ -15,7 +16,9 @@ export interface Finding {
 }
 
 export interface Outcome {
+  /** The random requests. Those of the witnesses count only in `witnessRequests`, and as failures. */
   requests: number;
+  witnessRequests: number;
   /** The requests that Kubernetes has answered with success. */
   succeeded: number;
   /** The requests with a difference that is not accepted, and those with accepted ones only. */
@@ -24,6 +27,7 @@ export interface Outcome {
   /** The indexes of the cases that have a failed request. */
   readonly failedCases: Set<number>;
   readonly findings: Map<string, Finding>;
+  readonly tally: Tally;
 }
 
 const shown = (value: unknown): string => (JSON.stringify(value) ?? 'nothing').replace(/a{60,}/gu, 'a…').slice(0, 400);
@@ -48,21 +52,22 @@ export interface Run {
 }
 
 export async function compareCases({ cases, send, requests, onCase }: Run): Promise<Outcome> {
-  const isListed = acceptedUnder('Accepted differences in requests');
   const outcome: Outcome = {
     requests: 0,
+    witnessRequests: 0,
     succeeded: 0,
     failed: 0,
     accepted: 0,
     failedCases: new Set(),
     findings: new Map(),
+    tally: createTally(readPatterns('Accepted differences in requests')),
   };
   const note = (one: Case, steps: readonly Compared[], difference: Difference): Finding['status'] => {
     const place = difference.place.replace(/(?:spec\.jobTemplate\.)?(?:spec\.)?template\.spec\./u, 'spec.');
-    const text = `${one.kind} ${difference.aspect} ${place}`;
-    const isAccepted = isListed(text) || isListed(`${text} on ${steps.at(-1)?.exchange.title}`);
-    const status = isMinor(difference) ? 'minor' : isAccepted ? 'accepted' : 'failure';
     const signature = `${difference.aspect} ${place}`;
+    const observation = { kind: one.kind, difference: signature, on: steps.at(-1)?.exchange.title ?? '' };
+    const origin = isWitness(one.index) ? 'witness' : { case: one.index, step: steps.length };
+    const status = isMinor(difference) ? 'minor' : outcome.tally.accept(observation, origin) ? 'accepted' : 'failure';
     const example = exampleOf(one, steps, difference);
     const finding = outcome.findings.get(status + signature) ?? {
       signature,
@@ -81,16 +86,29 @@ export async function compareCases({ cases, send, requests, onCase }: Run): Prom
   for await (const { one, compared } of replayed) {
     for (const [at, { exchange, differences }] of compared.entries()) {
       const statuses = differences.map((difference) => note(one, compared.slice(0, at + 1), difference));
-      outcome.requests++;
-      if (isSuccess(exchange.answer)) outcome.succeeded++;
-      if (statuses.includes('failure')) outcome.failedCases.add(one.index);
-      if (statuses.includes('failure')) outcome.failed++;
-      else if (statuses.includes('accepted')) outcome.accepted++;
+      countRequest(outcome, { index: one.index, isSuccessful: isSuccess(exchange.answer), statuses });
     }
     onCase?.(compared, outcome, one);
-    if (outcome.requests >= requests) break;
+    if (!isWitness(one.index) && outcome.requests >= requests) break;
   }
   return outcome;
+}
+
+function countRequest(
+  outcome: Outcome,
+  {
+    index,
+    isSuccessful,
+    statuses,
+  }: { readonly index: number; readonly isSuccessful: boolean; readonly statuses: readonly Finding['status'][] },
+): void {
+  const hasFailed = statuses.includes('failure');
+  if (hasFailed) outcome.failedCases.add(index);
+  if (hasFailed) outcome.failed++;
+  if (isWitness(index)) return void outcome.witnessRequests++;
+  outcome.requests++;
+  if (isSuccessful) outcome.succeeded++;
+  if (!hasFailed && statuses.includes('accepted')) outcome.accepted++;
 }
 
 /** The findings of one status as text, the most frequent first. */
@@ -101,7 +119,7 @@ export function describeFindings({ findings }: Outcome, status: Finding['status'
     .map(({ count, kinds, signature, example }) => `${count}× ${[...kinds].join(',')} ${signature}\n    ${example}`);
 }
 
-export function summaryOf({ requests, succeeded, failed, accepted, findings }: Outcome): string {
+export function summaryOf({ requests, witnessRequests, succeeded, failed, accepted, findings }: Outcome): string {
   const signatures = [...findings.values()].filter(({ status }) => status === 'failure').length;
-  return `${requests} requests, ${succeeded} of them successful: ${failed} differ (${signatures} signatures), and ${accepted} as docs/divergence.md accepts`;
+  return `${witnessRequests} requests of witnesses and ${requests} random ones, of which ${succeeded} were successful: ${failed} differ (${signatures} signatures), and ${accepted} as docs/divergence.md accepts`;
 }

@@ -63,8 +63,12 @@ try {
     for (const text of describeFindings(outcome, SHOW === 'accepted' || SHOW === 'minor' ? SHOW : 'failure'))
       console.log(text);
     if (outcome.failed > 0) console.log(`To repeat these alone: CASE=${[...outcome.failedCases].join(',')}`);
-    console.log(summaryOf(outcome));
-    if (outcome.failed > 0) process.exitCode = 1;
+    // A selection has neither all witnesses nor the mix of kinds for which the shares hold.
+    const { tally } = outcome;
+    const listProblems =
+      KINDS || CASE ? [] : [...tally.describeUnwitnessed(), ...tally.describeExcesses(outcome.requests)];
+    for (const line of [...listProblems, summaryOf(outcome)]) console.log(line);
+    if (outcome.failed > 0 || listProblems.length > 0) process.exitCode = 1;
   }
 } finally {
   await endAll(endSteps);

@@ -15,13 +15,27 @@ export interface Compared {
 const versionOf = (object: JsonObject): unknown => valueAt(object, ['metadata', 'resourceVersion']);
 
 /** Both servers give a condition without `lastUpdateTime` the current second, but only our clock is set ahead between writes. */
-function isRenewed(before: JsonObject, after: JsonObject): boolean {
-  const [old, now] = [before, after].map((object) =>
-    JSON.stringify(object['status'])
-      ?.match(/"lastUpdateTime":"[^"]*"/gu)
+const isRenewed = (before: JsonObject, after: JsonObject): boolean =>
+  hasNewTimes('lastUpdateTime', before['status'], after['status']);
+
+function hasNewTimes(field: string, before: unknown, after: unknown): boolean {
+  const [old, now] = [before, after].map((value) =>
+    JSON.stringify(value)
+      ?.match(new RegExp(`"${field}":"[^"]*"`, 'gu'))
       ?.join(),
   );
   return old !== undefined && old !== now;
+}
+
+type Pair = Readonly<Record<'real' | 'ours', JsonObject>>;
+
+/** A device's taint without `timeAdded` gets the current second too. If that is a new second on one server only, only that one sees a change. */
+function isCausedByTaintTime({ place }: Difference, stored: Pair | undefined, answers: Pair): boolean {
+  if (stored?.real['kind'] !== 'ResourceSlice' || !/\.metadata\.generation$|object\.spec\.devices$/u.test(place))
+    return false;
+  const isRedated = (side: keyof Pair): boolean =>
+    hasNewTimes('timeAdded', stored[side]['spec'], answers[side]['spec']);
+  return isRedated('real') !== isRedated('ours');
 }
 
 function hasRepeats(object: JsonObject | undefined): boolean {
@@ -39,7 +53,7 @@ function causeIn({ place }: Difference, stored: JsonObject | undefined, answer: 
 /** Ends early once the servers have stored different objects: all later answers would differ for the same reason. */
 export async function replayCase({ exchanges }: Case, send: Send): Promise<readonly Compared[]> {
   const compared: Compared[] = [];
-  let stored: { readonly real: JsonObject; readonly ours: JsonObject } | undefined;
+  let stored: Pair | undefined;
   let translate = (request: Request): Request => request;
   /** Kubernetes stores empty bytes without showing them, so they affect later writes. */
   const emptyBytes: string[] = [];
@@ -47,11 +61,13 @@ export async function replayCase({ exchanges }: Case, send: Send): Promise<reado
     const { answer: real, request, empty = [] } = exchange;
     const ours = await send(translate(request));
     const found = compareAnswers({ ...exchange, empty: [...empty, ...emptyBytes] }, ours);
-    const differences = found.map((one) => ({ ...one, place: one.place + causeIn(one, stored?.real, real.body) }));
+    const differences = found
+      .filter((one) => !isCausedByTaintTime(one, stored, { real: real.body, ours: ours.body }))
+      .map((one) => ({ ...one, place: one.place + causeIn(one, stored?.real, real.body) }));
     compared.push({ exchange, ours, differences });
     if (!isEffective(exchange, real) && !isEffective(exchange, ours)) continue;
     const isStanding = request.method === 'GET' && !stored;
-    if (!differences.every(isMinor) && !isStanding) break;
+    if (!found.every(isMinor) && !isStanding) break;
     if (!isStored(exchange, real)) continue;
     const isKept = stored && request.method !== 'GET' && versionOf(stored.real) === versionOf(real.body);
     if (isKept && stored && versionOf(stored.ours) !== versionOf(ours.body) && !isRenewed(stored.ours, ours.body))

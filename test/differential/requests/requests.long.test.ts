@@ -6,10 +6,11 @@ import { realCases } from './cases.ts';
 import { compareCases, describeFindings, summaryOf } from './findings.ts';
 import { seeds } from './seeds.ts';
 import { startOurServer } from './servers.ts';
+import { listWitnesses } from './witness-case.ts';
 
-/** The small size is one short case for each object of `seeds.yaml`. */
+/** The small size is the witnesses, and one short case for each object of `seeds.yaml`. */
 const selection = sized<{ only?: number[]; writes: number }>({
-  small: { only: [...seeds.keys()], writes: 15 },
+  small: { only: [...listWitnesses(seeds), ...seeds.keys()], writes: 12 },
   full: { writes: 24 },
 });
 
@@ -18,5 +19,7 @@ void t.test('verdicts, objects and managers are those of Kubernetes', { skip: co
   const outcome = await compareCases({ cases: realCases(t, { seed, seeds, ...selection }), send, requests: 100_000 });
   t.comment(`SEED=${seed}: ${summaryOf(outcome)}`);
   t.same(describeFindings(outcome, 'failure'), [], 'no difference but those in docs/divergence.md');
+  t.same(outcome.tally.describeUnwitnessed(), [], 'every accepted difference still exists');
+  t.same(outcome.tally.describeExcesses(outcome.requests), [], 'no accepted difference exceeds its share');
   t.ok(outcome.succeeded > outcome.requests / 2, 'most requests are valid');
 });
