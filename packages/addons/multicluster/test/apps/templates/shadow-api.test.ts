@@ -5,10 +5,12 @@ import {
   type CustomResourceDefinition,
   type KubeObject,
   type Status,
+  alreadyExists,
   conflict,
   customResourceDefinitions,
   encodeProtobuf,
   expired,
+  serviceUnavailable,
 } from '@flotilla/api';
 import { type Transport, clientOver, createMemoryServer } from '@flotilla/api-client';
 import { type JsonObject, createManualClock } from '@flotilla/base';
@@ -406,6 +408,22 @@ t.test('a write that loses a race is tried five times', async (t) => {
         ? Promise.reject(conflict({ group: '', resource: 'manifests' }, 'web'))
         : undefined;
     t.match(await outcome('PATCH', `${configMaps}/web`, { data: { races: `${races}` } }, asMergePatch), expected);
+  }
+});
+
+t.test('only a lost race is tried again, and never for a create', async (t) => {
+  const { outcome, server } = await startShadowApi(t);
+  const taken = alreadyExists({ group: '', resource: 'manifests' }, 'web');
+  const cases = [
+    ['PATCH', '/web?fieldManager=one', taken, 5],
+    ['PATCH', '/web?fieldManager=one', serviceUnavailable('down'), 1],
+    ['POST', '', taken, 1],
+  ] as const;
+  for (const [method, path, error, expected] of cases) {
+    let attempts = 0;
+    server.intercept = ({ verb }) => (verb === 'create' && ++attempts ? Promise.reject(error) : undefined);
+    await outcome(method, configMaps + path, configMap({}), method === 'PATCH' ? asApply : {});
+    t.equal(attempts, expected, `${method} after ${error.message}`);
   }
 });
 
