@@ -120,10 +120,10 @@ const steps: Record<string, History['stepsIn']> = {
     create(jobs, 'web', { spec: { template: jobTemplate } }),
     patch(jobs, 'web', { spec: { suspend: true } }),
   ],
-  'a mirrored EndpointSlice is reused for another port': () => [
+  'a mirrored EndpointSlice is reused for another address': () => [
     create(services, 'web', { spec: { ports: [{ port: 80 }] } }),
     create(endpoints, 'web', { subsets: [{ addresses: [{ ip: '192.0.2.1' }], ports: [{ port: 80 }] }] }),
-    patch(endpoints, 'web', { subsets: [{ addresses: [{ ip: '192.0.2.1' }], ports: [{ port: 81 }] }] }),
+    patch(endpoints, 'web', { subsets: [{ addresses: [{ ip: '192.0.2.2' }], ports: [{ port: 80 }] }] }),
   ],
   'a Deployment without replicas is rolled back': () => [
     deployment({ replicas: 0 }),
