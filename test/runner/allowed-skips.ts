@@ -24,7 +24,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'three members grow to five and shrink to one under load, and nothing acknowledged is lost',
       ],
       'simulator/test/seeds.long.test.ts': ['the first 300 seeds keep every promise, and reach every mark'],
-      'multicluster/test/deploying.test.ts': ['with 500 feeds no object grows until it cannot be stored'],
+      'multicluster/test/apps/deploying.test.ts': ['with 500 feeds no object grows until it cannot be stored'],
       'kubectl-openapi.test.ts': ['the other releases of kubectl on this machine'],
       'containerd-runtime.long.test.ts': ['a containerd that was killed comes back to its pods, and the kubelet to it'],
       'runtime/test/process/compliance.test.ts': ['as a user without others'],

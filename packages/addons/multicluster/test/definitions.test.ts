@@ -284,7 +284,11 @@ async function store(type: ResourceType, fields: JsonObject): Promise<KubeObject
   return fields['status'] ? resource.updateStatus({ ...created, status: fields['status'] } as KubeObject) : created;
 }
 
-const contentOf = ({ apiVersion: _, kind: __, metadata: ___, ...fields }: KubeObject): unknown => asJson(fields);
+function contentOf(object: KubeObject): unknown {
+  const { apiVersion: _, kind: __, metadata: ___, ...fields } = object;
+  return asJson(fields);
+}
+
 const rejection = (write: Promise<unknown>): Promise<string> => write.then(() => '', messageOf);
 
 function withValue(object: JsonObject, path: string, value: unknown): JsonObject {

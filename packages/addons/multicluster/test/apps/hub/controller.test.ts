@@ -429,14 +429,12 @@ t.test('a pass waits until its caches show its last writes', async (t) => {
   const term = runTerm({ client, signal: stop.signal }, { setup, eventSource: 'hub', clock, logger });
   t.teardown(() => (stop.abort(), lagging.abort(), term));
   const { apiVersion, kind } = managedClusters;
-  await client
-    .resource(managedClusters)
-    .create({
-      apiVersion,
-      kind,
-      metadata: { namespace: 'clusternet-a', name: 'a' },
-      spec: { clusterId: '0a1b2c3d-0000-4000-8000-123456789abc' },
-    });
+  await client.resource(managedClusters).create({
+    apiVersion,
+    kind,
+    metadata: { namespace: 'clusternet-a', name: 'a' },
+    spec: { clusterId: '0a1b2c3d-0000-4000-8000-123456789abc' },
+  });
   await client.resource(apps.manifests).create(apps.manifestOf('deployments', workload()));
   const subscriptions = client.resource(apps.subscriptions);
   await subscriptions.create({
