@@ -175,3 +175,8 @@
 # Others
 - SelfSubjectRulesReview: |
     create
+- Event 2: |
+    create
+    apply by one with force: .regarding.resourceVersion = ""
+    apply by two with force: without .note
+    dry-run apply by two with force: .series.count = 2; .metadata.generation = 1
