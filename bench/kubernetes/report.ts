@@ -53,11 +53,11 @@ function cellsOf(key: string, { title, goal }: Quantity, { samples }: Result): r
 }
 
 function usageText(processes: readonly ProcessUsage[]): string {
-  const textOf = ({ name, cpuSeconds, pssMiB, isLoad }: ProcessUsage): string => {
+  const formatProcessUsage = ({ name, cpuSeconds, pssMiB, isLoad }: ProcessUsage): string => {
     const text = `${name} ${cpuSeconds.toFixed(1)} s, ${pssMiB.toFixed(0)} MiB`;
     return isLoad ? `(${text})` : text;
   };
-  return processes.map(textOf).join('; ');
+  return processes.map(formatProcessUsage).join('; ');
 }
 
 /** A Markdown table of medians; below it, each side's problems, and CPU time and PSS by process in its last turn. */

@@ -77,7 +77,7 @@ function cellsOf(row: ReportedRow): readonly string[] {
   const ratioText = `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)} to ${ratio.max.toFixed(2)})`;
   const verdict = met === undefined ? '' : met ? 'PASS' : 'short';
   const remarks = [verdict, offeredText(row), note ?? ''].filter((text) => text !== '').join('; ');
-  return [shortNumber(flotilla.median), shortNumber(etcd.median), unit, ratioText, textOf(target, unit), remarks];
+  return [shortNumber(flotilla.median), shortNumber(etcd.median), unit, ratioText, formatTarget(target, unit), remarks];
 }
 
 function offeredText({ offered, samples }: ReportedRow): string {
@@ -89,7 +89,7 @@ function offeredText({ offered, samples }: ReportedRow): string {
   return [`at ${shortNumber(offered.perSecond)}/s`, ...missed].join(', ');
 }
 
-function textOf(target: Target | undefined, unit: string): string {
+function formatTarget(target: Target | undefined, unit: string): string {
   if (!target) return '';
   const bound = target.atLeast === undefined ? `at most ${target.atMost}` : `at least ${target.atLeast}`;
   return target.of === 'ratio' ? bound : `${bound} ${unit}`;

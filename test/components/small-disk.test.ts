@@ -183,7 +183,7 @@ function linesOf(lines: string[]): Logger {
   return logger;
 }
 
-const textOf = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
+const decodeUtf8 = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
 
 t.test(
   'a disk that fills at once catches the state of one member of three, and costs nothing',
@@ -255,7 +255,7 @@ t.test(
       await until(() => database.times > times);
       await until(async () => (await readiness()).includes('[-]disk_space failed: no space left on the disk'));
       const past = await onSmall.kv.Range({ key: Buffer.from('first'), revision, serializable: true });
-      t.equal(textOf(past.kvs[0]?.value), 'value', 'the past is read from the full disk');
+      t.equal(decodeUtf8(past.kvs[0]?.value), 'value', 'the past is read from the full disk');
       disk.empty();
       await until(isReady);
       await outcome;
@@ -280,7 +280,7 @@ t.test(
       const [writer] = members as [TestClient];
       for (const client of members) {
         const { kvs } = await client.kv.Range({ key: Buffer.from('0'), range_end: Buffer.from(':') });
-        const found = new Map(kvs.map(({ key, value }) => [textOf(key), Number.parseInt(textOf(value), 10)]));
+        const found = new Map(kvs.map(({ key, value }) => [decodeUtf8(key), Number.parseInt(decodeUtf8(value), 10)]));
         for (const [key, value] of acknowledged) {
           if (!((found.get(key) ?? 0) >= value)) t.fail(`${key} holds ${found.get(key)}, ${value} was acknowledged`);
         }

@@ -38,7 +38,7 @@ export function writeEntryTypes({ entries, root, directory }) {
   for (const [name, folder] of Object.entries(typeLibraries)) {
     for (const file of readdirSync(join(root, folder), { recursive: true }).filter((one) => one.endsWith('.d.ts'))) {
       const place = join('libraries', name, file);
-      write(place, withLibraryPaths(textOf(join(folder, file)), place));
+      write(place, withLibraryPaths(readDeclarations(join(folder, file)), place));
     }
   }
 
@@ -46,7 +46,7 @@ export function writeEntryTypes({ entries, root, directory }) {
     if (copied.has(file)) return;
     copied.add(file);
     const place = placeOf(file);
-    const byPlace = textOf(file)
+    const byPlace = readDeclarations(file)
       .replace(named, (statement, word, type = '', names, specifier) => {
         if (!specifier.startsWith('@flotilla/')) return statement;
         return namesIn(names)
@@ -94,7 +94,7 @@ export function writeEntryTypes({ entries, root, directory }) {
   }
 
   function declaration(file, name) {
-    const text = textOf(file);
+    const text = readDeclarations(file);
     // Some modules export what they import.
     for (const [, , , names, specifier] of text.matchAll(named)) {
       const found = namesIn(names).find(({ as }) => as === name);
@@ -113,7 +113,7 @@ export function writeEntryTypes({ entries, root, directory }) {
     return undefined;
   }
 
-  function textOf(file) {
+  function readDeclarations(file) {
     const text =
       texts.get(file) ?? readFileSync(join(root, file), 'utf8').replace(/\n[/][/]# sourceMappingURL=.*/, '\n');
     texts.set(file, text);

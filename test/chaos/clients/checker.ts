@@ -100,13 +100,13 @@ function pastOf(memory: Memory): Past {
     const { key, row, deleted, previous } = event;
     const before = keys.get(key);
     const isPreviousRight =
-      textOf(previous) === textOf(before && { key, ...before }) || (isPreviousGone && previous === undefined);
+      formatRow(previous) === formatRow(before && { key, ...before }) || (isPreviousGone && previous === undefined);
     const expected = deleted
       ? isPreviousRight && before !== undefined
       : isPreviousRight &&
         row.version === (before?.version ?? 0) + 1 &&
         row.createRevision === (before?.createRevision ?? row.modRevision);
-    if (!expected) contradictions.push(`${eventText(event)} does not follow ${textOf(before && { key, ...before })}`);
+    if (!expected) contradictions.push(`${eventText(event)} does not follow ${formatRow(before && { key, ...before })}`);
     if (deleted) keys.delete(key);
     else keys.set(key, row);
     // Revisions that change nothing do not exist; a later event of the same one replaces what stands there.
@@ -193,7 +193,7 @@ function wrongLocalReads(reads: readonly LocalRead[], { states }: Past): readonl
     const before = reached.get(place) ?? 0;
     reached.set(place, revision);
     if (revision < before) return [`${place}: a local read goes back from ${before} to ${revision}`];
-    const [is, was] = [rows.map(textOf).join(), rowsAt({ states }, revision, { key, end })];
+    const [is, was] = [rows.map(formatRow).join(), rowsAt({ states }, revision, { key, end })];
     return is === was ? [] : [`${place}: a local read at revision ${revision} showed ${is}, not ${was}`];
   });
 }
@@ -206,7 +206,7 @@ function wrongPastRead(read: PastRead, past: Past): readonly string[] {
       ? []
       : [`client ${client}: revision ${revision} is said to be compacted, asked was ${compacted}`];
   }
-  const [is, was] = [rows.map(textOf).join(), rowsAt(past, revision, { key, end })];
+  const [is, was] = [rows.map(formatRow).join(), rowsAt(past, revision, { key, end })];
   return is === was ? [] : [`client ${client}: a read of revision ${revision} showed ${is}, not ${was}`];
 }
 
@@ -217,16 +217,16 @@ function rowsAt(
 ): string {
   const keys = states[Math.min(revision, states.length - 1)] ?? new Map<string, KeyState>();
   const { answers } = execute({ ...emptyKeyspace, keys }, { kind: 'range', ...interval }).output;
-  return answers[0]?.kind === 'range' ? answers[0].rows.map(textOf).join() : '';
+  return answers[0]?.kind === 'range' ? answers[0].rows.map(formatRow).join() : '';
 }
 
 function eventText(event: SeenEvent | undefined): string {
   if (!event) return 'nothing';
   const { key, row, deleted, previous } = event;
-  return `${deleted ? `the end of ${key}@${row.modRevision}` : textOf(row)} (before: ${textOf(previous)})`;
+  return `${deleted ? `the end of ${key}@${row.modRevision}` : formatRow(row)} (before: ${formatRow(previous)})`;
 }
 
-function textOf(row: KeyRow | undefined): string {
+function formatRow(row: KeyRow | undefined): string {
   if (!row) return 'nothing';
   const { key, value, createRevision, modRevision, version, lease } = row;
   return `${key}=${value}@${createRevision}.${modRevision}.${version}/${lease}`;

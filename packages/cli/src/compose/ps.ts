@@ -104,12 +104,12 @@ export async function warnOfTakenPorts(
 
 /** Returns each service's ports as text. A local cluster serves them on loopback. */
 async function portsIn(state: ProjectState, { isLocal }: Session): Promise<ReadonlyMap<string, string>> {
-  async function textOf({ hostIP, published: port = 0, target, protocol = 'TCP' }: PublishedPort): Promise<string> {
+  async function formatPublishedPort({ hostIP, published: port = 0, target, protocol = 'TCP' }: PublishedPort): Promise<string> {
     return `${hostIP ?? (isLocal ? '127.0.0.1' : '*')}:${isLocal ? await localPortOf(port) : port}->${target}/${protocol.toLowerCase()}`;
   }
   const texts = new Map<string, string>();
   for (const [name, { object }] of state) {
-    const ports = await Promise.all((object.status?.ports ?? []).map(textOf));
+    const ports = await Promise.all((object.status?.ports ?? []).map(formatPublishedPort));
     if (ports.length > 0) texts.set(name, ports.join(', '));
   }
   return texts;

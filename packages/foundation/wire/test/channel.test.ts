@@ -138,7 +138,7 @@ const answer = (streamId: number, text: string): Buffer =>
 const reset = (streamId: number, code: number): Buffer => frame(FrameType.RST_STREAM, 0, streamId, words(code));
 const goAway = (lastStreamId: number, code = 0): Buffer => frame(FrameType.GOAWAY, 0, 0, words(lastStreamId, code));
 
-const textOf = async (call: Promise<Uint8Array>): Promise<string> => Buffer.from(await call).toString();
+const awaitUtf8 = async (call: Promise<Uint8Array>): Promise<string> => Buffer.from(await call).toString();
 
 /** The status of a call that fails, and whether it says that it was never sent. */
 async function failureOf(call: Promise<unknown>): Promise<unknown> {
@@ -287,7 +287,7 @@ for (const engine of grpcEngines) {
       successor.say(settings());
       await successor.requests(1);
       successor.say(answer(1, 'again'));
-      t.equal(await textOf(next), 'again');
+      t.equal(await awaitUtf8(next), 'again');
     });
   }
 
@@ -319,7 +319,7 @@ for (const engine of grpcEngines) {
     server.say(settings());
     await server.requests(1, 3);
     server.say(answer(3, 'second'), answer(1, 'first'));
-    t.strictSame(await Promise.all(calls.map(textOf)), ['first', 'second']);
+    t.strictSame(await Promise.all(calls.map(awaitUtf8)), ['first', 'second']);
   });
 
   t.test(`${engine}: more calls than the server takes at a time wait for room`, async (t) => {
@@ -332,7 +332,7 @@ for (const engine of grpcEngines) {
       await server.requests(...[1, 3, 5].filter((id) => id <= streamId));
       server.say(answer(streamId, `${streamId}`));
     }
-    t.strictSame(await Promise.all(calls.map(textOf)), ['1', '3', '5']);
+    t.strictSame(await Promise.all(calls.map(awaitUtf8)), ['1', '3', '5']);
   });
 
   t.test(
@@ -351,7 +351,7 @@ for (const engine of grpcEngines) {
       await next.requests(1);
       server.say(answer(1, 'old'));
       next.say(answer(1, 'new'));
-      t.strictSame([await textOf(first), await textOf(third)], ['old', 'new']);
+      t.strictSame([await awaitUtf8(first), await awaitUtf8(third)], ['old', 'new']);
       await once(server.socket, 'close');
     },
   );
@@ -386,7 +386,7 @@ for (const engine of grpcEngines) {
     await server.requests(1, 3);
     t.ok(server.frames.some(({ type, streamId }) => type === FrameType.RST_STREAM && streamId === 1));
     server.say(answer(1, 'late'), answer(3, 'in time'));
-    t.equal(await textOf(next), 'in time');
+    t.equal(await awaitUtf8(next), 'in time');
   });
 
   t.test(`${engine}: a channel that is closed lets a call end that is under way, and takes no other`, async (t) => {
@@ -398,7 +398,7 @@ for (const engine of grpcEngines) {
     channel.close();
     t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
     server.say(answer(1, 'the last'));
-    t.equal(await textOf(call), 'the last');
+    t.equal(await awaitUtf8(call), 'the last');
     await once(server.socket, 'close');
   });
 
@@ -426,6 +426,6 @@ for (const engine of grpcEngines) {
     });
     t.teardown(() => void later.close());
     later.listen(port, '127.0.0.1');
-    t.equal(await textOf(patient), 'at last');
+    t.equal(await awaitUtf8(patient), 'at last');
   });
 }

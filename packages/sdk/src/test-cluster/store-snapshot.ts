@@ -12,11 +12,11 @@ const ofThePresent = /^[/]registry[/](events[/]|leases[/]kube-)/;
 export type StoreSnapshot = ReadonlyMap<string, Uint8Array>;
 
 export async function takeSnapshot({ kv }: EtcdClient): Promise<StoreSnapshot> {
-  return new Map((await currentObjects({ kv })).map(({ key, value }) => [textOf(key), value]));
+  return new Map((await currentObjects({ kv })).map(({ key, value }) => [decodeUtf8(key), value]));
 }
 
 export async function restoreSnapshot({ kv }: EtcdClient, snapshot: StoreSnapshot): Promise<void> {
-  const current = new Map((await currentObjects({ kv })).map(({ key, value }) => [textOf(key), value]));
+  const current = new Map((await currentObjects({ kv })).map(({ key, value }) => [decodeUtf8(key), value]));
   const gone = [...current.keys()].filter((key) => !snapshot.has(key));
   const changed = [...snapshot].filter(([key, value]) => {
     const now = current.get(key);
@@ -31,9 +31,9 @@ export async function restoreSnapshot({ kv }: EtcdClient, snapshot: StoreSnapsho
 
 async function currentObjects({ kv }: Pick<EtcdClient, 'kv'>): Promise<readonly KeyValue[]> {
   const { kvs } = await kv.range(objects);
-  return kvs.filter(({ key }) => !ofThePresent.test(textOf(key)));
+  return kvs.filter(({ key }) => !ofThePresent.test(decodeUtf8(key)));
 }
 
-function textOf(key: Uint8Array): string {
+function decodeUtf8(key: Uint8Array): string {
   return Buffer.from(key).toString();
 }

@@ -7,15 +7,15 @@ import { existsSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync
 import { directoryIdOf } from './running-file.ts';
 import type { StateDirectory } from './state-directory.ts';
 
-const textOf = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '');
+const readTrimmedIfExists = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '');
 
 function identityOf(file: string): string {
-  return `${statSync(file, { bigint: true }).ino}@${textOf('/etc/machine-id')}`;
+  return `${statSync(file, { bigint: true }).ino}@${readTrimmedIfExists('/etc/machine-id')}`;
 }
 
 /** False for a directory that was never marked. */
 export function isCopy({ origin }: StateDirectory): boolean {
-  const [identity, ...lines] = textOf(origin).split('\n');
+  const [identity, ...lines] = readTrimmedIfExists(origin).split('\n');
   if (identity === '') return false;
   if (identity !== identityOf(origin)) return true;
   const original = lines.join('\n');
@@ -29,5 +29,5 @@ export function markAsOriginal(state: StateDirectory): void {
   if (isCopy(state)) rmSync(origin);
   writeFileSync(origin, '', { flag: 'a', mode: 0o600 });
   const text = `${identityOf(origin)}\n${realpathSync(origin)}`;
-  if (textOf(origin) !== text) writeFileSync(origin, `${text}\n`);
+  if (readTrimmedIfExists(origin) !== text) writeFileSync(origin, `${text}\n`);
 }

@@ -140,14 +140,14 @@ function listOf(value: unknown): ObjectList {
   const type = { apiVersion, kind: typeof kind === 'string' ? kind.replace(/List$/, '') : kind };
   const typed = (item: unknown): KubeObject => asObject(isRecord(item) ? { ...type, ...item } : item);
   return {
-    resourceVersion: textOf(meta['resourceVersion']),
-    continue: textOf(meta['continue']),
+    resourceVersion: stringOrEmpty(meta['resourceVersion']),
+    continue: stringOrEmpty(meta['continue']),
     ...(typeof meta['remainingItemCount'] === 'number' && { remainingItemCount: meta['remainingItemCount'] }),
     items: Array.isArray(items) ? items.map(typed) : [],
   };
 }
 
-function textOf(value: unknown): string {
+function stringOrEmpty(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }
 

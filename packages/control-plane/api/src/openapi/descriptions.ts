@@ -26,16 +26,16 @@ export async function loadDescriptions(): Promise<Descriptions> {
 /** The model with all descriptions. A field without one has that of the model that it refers to. */
 export function describedModel(model: Model, descriptions: Descriptions): DescribedModel {
   const known = descriptions[model.name];
-  const textOf = (schema: Schema): string => {
-    if (schema.type === 'list') return textOf(schema.items);
+  const findDescription = (schema: Schema): string => {
+    if (schema.type === 'list') return findDescription(schema.items);
     return schema.type === 'model' ? (schema.description ?? descriptions[schema.name]?.text ?? '') : '';
   };
   const fields = Object.entries(model.fields).map(([name, field]) => {
-    const description = field.description ?? (known?.fields[name] || textOf(field.schema));
+    const description = field.description ?? (known?.fields[name] || findDescription(field.schema));
     return [name, { ...field, description }] as const;
   });
   const { type, name, atomic } = model;
-  return { type, name, atomic, description: textOf(model), fields: Object.fromEntries(fields) };
+  return { type, name, atomic, description: findDescription(model), fields: Object.fromEntries(fields) };
 }
 
 /** The `description` of a published schema; nothing where there is none to tell. */

@@ -74,8 +74,8 @@ function leads(identity: string, { key, createRevision }: Fence, { resource, nam
     ],
     probes,
     verdict([keyFound, winnerFound, ownerFound]) {
-      const holds = keyFound?.[0]?.createRevision === createRevision && textOf(winnerFound?.[0]?.value) === winner;
-      if (holds && textOf(ownerFound?.[0]?.value) === identity) return 'held';
+      const holds = keyFound?.[0]?.createRevision === createRevision && decodeUtf8(winnerFound?.[0]?.value) === winner;
+      if (holds && decodeUtf8(ownerFound?.[0]?.value) === identity) return 'held';
       throw leaderFenced(resource, name, candidate.name);
     },
   };
@@ -89,13 +89,13 @@ function campaignsNowhere(identity: string, { resource, name }: FencedWrite): Gu
     verdict([found]) {
       const campaign: KeyValue | undefined = found?.[0];
       if (!campaign) return 'held';
-      const election = textOf(campaign.key).slice(campaignsPrefix(identity).length).split('/')[0] ?? '';
+      const election = decodeUtf8(campaign.key).slice(campaignsPrefix(identity).length).split('/')[0] ?? '';
       const detail = `User ${JSON.stringify(identity)} is a candidate in the election ${JSON.stringify(election)}: its writes must carry a fence`;
       throw forbidden(resource, name, detail);
     },
   };
 }
 
-function textOf(bytes: Uint8Array | undefined): string {
+function decodeUtf8(bytes: Uint8Array | undefined): string {
   return bytes ? Buffer.from(bytes).toString() : '';
 }

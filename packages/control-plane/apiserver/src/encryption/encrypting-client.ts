@@ -40,7 +40,7 @@ export function encryptingClient(
   const encrypted = (operation: Operation): Operation => {
     if (operation.type === 'txn') return { ...operation, ...encryptedTxn(operation) };
     if (operation.type !== 'put' || operation.value === undefined) return operation;
-    const etcdKey = textOf(operation.key);
+    const etcdKey = decodeUtf8(operation.key);
     const provider = chainOf(chains(), etcdKey)?.[0];
     return provider ? { ...operation, value: encrypt(provider, operation.value, etcdKey) } : operation;
   };
@@ -52,7 +52,7 @@ export function encryptingClient(
 
   const decrypted = (kv: KeyValue): KeyValue => {
     if (kv.value.length === 0) return kv;
-    const etcdKey = textOf(kv.key);
+    const etcdKey = decodeUtf8(kv.key);
     const chain = chainOf(chains(), etcdKey);
     return chain ? decrypt(chain, kv, etcdKey) : kv;
   };
@@ -144,6 +144,6 @@ function decrypt(chain: readonly Provider[], kv: KeyValue, etcdKey: string): Dec
   return isPlain ? { ...kv, value: unexpectedPlaintext } : kv;
 }
 
-function textOf(bytes: BytesLike): string {
+function decodeUtf8(bytes: BytesLike): string {
   return typeof bytes === 'string' ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString();
 }

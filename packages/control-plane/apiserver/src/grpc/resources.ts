@@ -264,17 +264,17 @@ interface WriteMessage {
 }
 
 function create(service: ResourcesService, message: flotilla.v1.ICreateRequest, call: ResourceCall): ObjectResult {
-  return write(service, message, call, { operation: 'create', body: textOf(message.object), contentType: '' });
+  return write(service, message, call, { operation: 'create', body: decodeUtf8(message.object), contentType: '' });
 }
 
 function update(service: ResourcesService, message: flotilla.v1.IUpdateRequest, call: ResourceCall): ObjectResult {
-  return write(service, message, call, { operation: 'update', body: textOf(message.object), contentType: '' });
+  return write(service, message, call, { operation: 'update', body: decodeUtf8(message.object), contentType: '' });
 }
 
 function patch(service: ResourcesService, message: flotilla.v1.IPatchRequest, call: ResourceCall): ObjectResult {
   return write(service, message, call, {
     operation: 'patch',
-    body: textOf(message.patch),
+    body: decodeUtf8(message.patch),
     contentType: message.content_type ?? '',
   });
 }
@@ -305,7 +305,7 @@ async function remove(
 ): ObjectResult {
   const { target, subresource } = call.info;
   if (subresource !== '' || target.name === '') throw methodNotAllowed(resourceOf(target), 'delete');
-  const options = parseDeleteOptions(textOf(message.options));
+  const options = parseDeleteOptions(decodeUtf8(message.options));
   return { response: objectResponse(await registry.delete(target, options, writeContext(message, call)), call) };
 }
 
@@ -378,10 +378,10 @@ function writeContext(message: WriteMessage, { user, impersonator, signal, audit
 
 function fenceOf(fence: flotilla.v1.IFence | null | undefined): Fence | undefined {
   if (!fence) return undefined;
-  return { key: textOf(fence.key), createRevision: clampInteger(fence.create_revision) };
+  return { key: decodeUtf8(fence.key), createRevision: clampInteger(fence.create_revision) };
 }
 
-function textOf(bytes: Uint8Array | null | undefined): string {
+function decodeUtf8(bytes: Uint8Array | null | undefined): string {
   return bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString() : '';
 }
 

@@ -68,12 +68,12 @@ for (const [[name, { form, bodyOf }], sample] of sampledTests(Object.entries(pat
 }
 
 t.test('duplicate fields below a long key', async (t) => {
-  const textOf = (size: number): string =>
+  const buildBody = (size: number): string =>
     `{"${'k'.repeat(10 * size)}":{${Array.from({ length: size }, (_, index) => `"a${index}":1,"a${index}":1`).join(',')}}}`;
   const [kind] = kinds;
   if (!kind) return t.fail('no kinds');
-  t.ok(decodeBody(kind, textOf(10), 'Warn').strictProblems.length >= 10);
-  t.same(await growth(2_000, textOf, (text) => JSON.stringify(decodeBody(kind, text, 'Warn').strictProblems)), []);
+  t.ok(decodeBody(kind, buildBody(10), 'Warn').strictProblems.length >= 10);
+  t.same(await growth(2_000, buildBody, (text) => JSON.stringify(decodeBody(kind, text, 'Warn').strictProblems)), []);
 });
 
 t.test('quadratic work would be seen', async (t) => {

@@ -92,7 +92,7 @@ export function patch(
 
 export function testGrowth(kind: Kind, options?: SkipOption): void {
   t.test(`a ${kind.kind} with long lists and maps everywhere`, { ...options }, async (t) => {
-    const textOf = (size: number): string => JSON.stringify(wideObject(kind, size));
-    t.same(await growth(64, textOf, (text) => write(kind, text)), []);
+    const buildBody = (size: number): string => JSON.stringify(wideObject(kind, size));
+    t.same(await growth(64, buildBody, (text) => write(kind, text)), []);
   });
 }

@@ -40,7 +40,7 @@ function wholeOf(value: number, max: number): bigint | undefined {
   return Number.isNaN(value) || Math.abs(value) >= max ? undefined : BigInt(Math.trunc(value));
 }
 
-function textOf(value: Uint8Array): string | Failure {
+function decodeUtf8(value: Uint8Array): string | Failure {
   const text = Buffer.from(value).toString();
   if (Buffer.compare(Buffer.from(text), value) === 0) return text;
   return failure('invalid UTF-8 in bytes, cannot convert to string');
@@ -104,7 +104,7 @@ export const conversions: Functions = new Map([
     [
       same(string),
       from(bool, types.string, String),
-      from(bytes, types.string, textOf, toText),
+      from(bytes, types.string, decodeUtf8, toText),
       from(double, types.string, doubleText),
       from(duration, types.string, durationText),
       from(int, types.string, String),

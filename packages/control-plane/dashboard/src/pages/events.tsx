@@ -35,7 +35,7 @@ const columns: readonly Column<Event>[] = [
   { title: 'Last', cell: (event) => <Age since={timeOf(event)} /> },
 ];
 
-const textOf = ({ involvedObject, type, reason, message }: Event): string =>
+const searchableText = ({ involvedObject, type, reason, message }: Event): string =>
   [involvedObject?.kind, involvedObject?.name, type, reason, message].join(' ');
 
 /** Times of events have whole seconds; the revision of the store has the order. */
@@ -51,7 +51,7 @@ export function EventsPage(scope: Scope): VNode {
       objects={events}
       columns={scope.fields ? columns.slice(1) : columns}
       readings={[reading]}
-      textOf={textOf}
+      searchableText={searchableText}
       empty="No recent events."
     />
   );

@@ -48,7 +48,7 @@ function bench(t: Test, { linesPerFile = Infinity, maxFiles = 5 } = {}) {
   return { logPath, write, source };
 }
 
-async function textOf(chunks: AsyncIterable<Buffer>): Promise<string> {
+async function collectText(chunks: AsyncIterable<Buffer>): Promise<string> {
   let text = '';
   for await (const chunk of chunks) text += chunk.toString();
   return text;
@@ -60,7 +60,7 @@ t.test('a log is read over its closed files, whole or its tail', async (t) => {
   t.ok(readdirSync(join(logPath, '..')).length > 1);
   const read = async (tailLines?: number): Promise<string[]> => {
     const request = { ...everything, tailLines };
-    const text = await textOf(
+    const text = await collectText(
       readLog(
         source(() => false),
         request,
@@ -98,7 +98,7 @@ t.test('the tail is found from the end, in files larger than a block', async (t)
   const { write, source } = bench(t);
   write(Array.from({ length: 5000 }, (_, i) => `line ${i} ${'x'.repeat(30)}\n`).join(''));
   const tail = (tailLines: number) =>
-    textOf(
+    collectText(
       readLog(
         source(() => false),
         { ...everything, tailLines },
@@ -158,9 +158,9 @@ t.test('the options of kubectl logs choose what is shown', async (t) => {
     [{ tailLines: 4, stream: 'stderr', limitBytes: 2 }, 'tw'],
   ];
   for (const [request, expected] of cases)
-    t.equal(await textOf(readAll(path, request)), expected, JSON.stringify(request));
+    t.equal(await collectText(readAll(path, request)), expected, JSON.stringify(request));
   t.equal(
-    await textOf(readAll(path, {}, true)),
+    await collectText(readAll(path, {}, true)),
     'one\ntwo\nthree\n\n',
     'only a follower waits for a running container',
   );
@@ -186,11 +186,11 @@ t.test('limits and tails count across files, and no file stays open', async (t) 
     [{ follow: true }, 'a\nb\nc\nd\ne\n'],
   ];
   for (const [request, expected] of cases) {
-    t.equal(await textOf(readAll(join(directory, '0.log'), request)), expected, JSON.stringify(request));
+    t.equal(await collectText(readAll(join(directory, '0.log'), request)), expected, JSON.stringify(request));
     t.strictSame(openFilesIn(directory), []);
   }
   const reached = readAll(join(directory, '0.log'), { follow: true, limitBytes: 10 }, true);
-  t.equal(await textOf(reached), 'a\nb\nc\nd\ne\n', 'a follower ends as soon as it has reached its limit');
+  t.equal(await collectText(reached), 'a\nb\nc\nd\ne\n', 'a follower ends as soon as it has reached its limit');
 });
 
 t.test('a log that is read in the middle of a rotation has each line once', async (t) => {
@@ -199,19 +199,19 @@ t.test('a log that is read in the middle of a rotation has each line once', asyn
   // The reader sees the current file under both names, and a file that is removed before it can be opened.
   linkSync(path, `${path}.20260103-000000.000`);
   symlinkSync('removed', `${path}.20260102-000000.000`);
-  t.equal(await textOf(readAll(path)), 'a\nb\n');
+  t.equal(await collectText(readAll(path)), 'a\nb\n');
   t.strictSame(openFilesIn(directory), []);
   rmSync(path);
   for (const follow of [false, true])
-    t.equal(await textOf(readAll(path, { follow })), 'a\nb\n', 'the next file does not exist yet');
+    t.equal(await collectText(readAll(path, { follow })), 'a\nb\n', 'the next file does not exist yet');
 });
 
 t.test('a log without files is empty, and one that cannot be opened is an error', async (t) => {
   const directory = t.testdir({ file: '' });
   for (const request of [{}, { tailLines: 5 }, { follow: true }])
-    t.equal(await textOf(readAll(join(directory, '0.log'), request)), '');
+    t.equal(await collectText(readAll(join(directory, '0.log'), request)), '');
   symlinkSync('loop.log', join(directory, 'loop.log'));
-  await t.rejects(textOf(readAll(join(directory, 'loop.log'))), { code: 'ELOOP' });
+  await t.rejects(collectText(readAll(join(directory, 'loop.log'))), { code: 'ELOOP' });
 });
 
 t.test('a reader that does not follow ignores a rotation that comes after its start', async (t) => {
@@ -220,7 +220,7 @@ t.test('a reader that does not follow ignores a rotation that comes after its st
   t.equal(String((await reader.next()).value), 'a\n');
   renameSync(path, `${path}.20260101-000000.000`);
   writeFileSync(path, entries('b'));
-  t.equal(await textOf(reader), '');
+  t.equal(await collectText(reader), '');
 });
 
 /** Follows a log on a clock that stands still, so that only the file system or the test wakes the reader. */

@@ -60,7 +60,7 @@ export async function* readTar(chunks: AsyncIterator<Buffer>): AsyncGenerator<Ta
     if (block.every((byte) => byte === 0)) return;
     if (block.length < blockBytes || numberOf(block, 'checksum') !== checksumOf(block))
       throw unusable('a layer is not a tar archive');
-    const type = textOf(block, 'type');
+    const type = readTextField(block, 'type');
     if ('xgLK'.includes(type) && type !== '') {
       const size = numberOf(block, 'size');
       metadataBytes += size;
@@ -79,10 +79,10 @@ export async function* readTar(chunks: AsyncIterator<Buffer>): AsyncGenerator<Ta
 }
 
 function headerOf(block: Buffer, records: ReadonlyMap<string, string>): TarHeader {
-  const prefix = block.toString('latin1', 257, 263) === 'ustar\0' ? textOf(block, 'prefix') : '';
-  const path = records.get('GNU.sparse.name') ?? records.get('path') ?? `${prefix}/${textOf(block, 'name')}`;
-  const link = records.get('linkpath') ?? textOf(block, 'link');
-  const type = textOf(block, 'type') || (path.endsWith('/') ? tarTypes.directory : tarTypes.file);
+  const prefix = block.toString('latin1', 257, 263) === 'ustar\0' ? readTextField(block, 'prefix') : '';
+  const path = records.get('GNU.sparse.name') ?? records.get('path') ?? `${prefix}/${readTextField(block, 'name')}`;
+  const link = records.get('linkpath') ?? readTextField(block, 'link');
+  const type = readTextField(block, 'type') || (path.endsWith('/') ? tarTypes.directory : tarTypes.file);
   if (!/^[0-7]$/.test(type)) throw unusable(`a layer has an entry of the unknown type "${type}"`);
   // Only files have content, whatever the size says.
   const size = /[1-6]/.test(type) ? 0 : Number(records.get('size') ?? numberOf(block, 'size'));
@@ -166,7 +166,7 @@ function checksumOf(block: Buffer): number {
   return sum;
 }
 
-function textOf(block: Buffer, field: Field): string {
+function readTextField(block: Buffer, field: Field): string {
   const [start, length] = fields[field];
   return untilNul(block.toString('latin1', start, start + length));
 }
@@ -178,7 +178,7 @@ function untilNul(text: string): string {
 /** Octal, or big-endian if the first bit is set. */
 function numberOf(block: Buffer, field: Field): number {
   const [start, length] = fields[field];
-  if ((block[start] ?? 0) < 0x80) return Number.parseInt(textOf(block, field).trim() || '0', 8);
+  if ((block[start] ?? 0) < 0x80) return Number.parseInt(readTextField(block, field).trim() || '0', 8);
   return block.readUIntBE(start + length - 6, 6);
 }
 

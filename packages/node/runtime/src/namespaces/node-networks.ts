@@ -108,12 +108,12 @@ export function serviceRangeRoutes(
   const taken = rangesOf([gateway, ipv6?.gateway, ...nodes.flatMap((node) => [node.podCidr, node.ipv6?.podCidr])]);
   const isFree = ({ family, first, last }: IpRange): boolean =>
     !taken.some((other) => other.family === family && other.first <= last && first <= other.last);
-  const textOf = ({ family, first, prefixLength }: IpRange): string => `${ipText(first, family)}/${prefixLength}`;
-  const firstRanges = rangesOf([serviceCidr, ipv6?.serviceCidr]).map(textOf);
+  const formatCidr = ({ family, first, prefixLength }: IpRange): string => `${ipText(first, family)}/${prefixLength}`;
+  const firstRanges = rangesOf([serviceCidr, ipv6?.serviceCidr]).map(formatCidr);
   let present: readonly string[] = [];
   return async (cidrs) => {
     const usable = rangesOf(cidrs).filter((range) => isFree(range) && (range.family === 'IPv4' || ipv6));
-    const wanted = [...new Set(usable.map(textOf))].filter((range) => !firstRanges.includes(range));
+    const wanted = [...new Set(usable.map(formatCidr))].filter((range) => !firstRanges.includes(range));
     const commands = [
       ...wanted.filter((range) => !present.includes(range)).map((range) => `route replace local ${range} dev lo`),
       // Replace before deleting, so that a change that failed halfway can be retried.

@@ -91,7 +91,7 @@ class Registry {
 
   async read(key: string): Promise<string | undefined> {
     const { kvs } = await this.#ask((kv, options) => kv.Range({ key: Buffer.from(key) }, options));
-    return kvs[0] && textOf(kvs[0].value);
+    return kvs[0] && decodeUtf8(kvs[0].value);
   }
 
   /** All keys with a prefix, oldest first. */
@@ -102,7 +102,7 @@ class Registry {
     const { kvs } = await this.#ask((kv, options) => kv.Range({ key, range_end }, options));
     return [...kvs]
       .sort((a, b) => clampInteger(a.create_revision) - clampInteger(b.create_revision))
-      .map(({ key: name, value }) => ({ key: textOf(name), member: textOf(value) }))
+      .map(({ key: name, value }) => ({ key: decodeUtf8(name), member: decodeUtf8(value) }))
       .filter(({ member }) => member.includes('='));
   }
 
@@ -153,7 +153,7 @@ function contextOf({ certFile, keyFile, caFile, verifies }: DiscoveryService): C
   return { context, verifies, ...(!verifies && { checkServerIdentity: () => undefined }) };
 }
 
-function textOf(bytes: Uint8Array | null | undefined): string {
+function decodeUtf8(bytes: Uint8Array | null | undefined): string {
   return Buffer.from(bytes ?? [])
     .toString()
     .trim();

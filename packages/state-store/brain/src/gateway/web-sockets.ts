@@ -85,7 +85,7 @@ function messagesOf(webSocket: WebSocket): AsyncIterable<string> {
   const waiting: string[] = [];
   let wake = (): void => undefined;
   webSocket.on('message', (data: RawData) => {
-    waiting.push(`${textOf(data)}\n`);
+    waiting.push(`${decodeUtf8(data)}\n`);
     if (waiting.length >= maxWaitingRequests) webSocket.pause();
     wake();
   });
@@ -109,7 +109,7 @@ function messagesOf(webSocket: WebSocket): AsyncIterable<string> {
   };
 }
 
-function textOf(data: RawData): string {
+function decodeUtf8(data: RawData): string {
   if (Array.isArray(data)) return Buffer.concat(data).toString();
   return Buffer.isBuffer(data) ? data.toString() : Buffer.from(data).toString();
 }

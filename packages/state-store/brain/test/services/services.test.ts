@@ -7,7 +7,7 @@ import { type ClusterPlan, type TestClient, connect, planCluster, startAll, unti
 import { openWatch } from '../support/watch-client.ts';
 
 const key = (text: string): Uint8Array => Buffer.from(text);
-const textOf = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
+const decodeUtf8 = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
 
 interface Setting {
   readonly plan: ClusterPlan;
@@ -46,7 +46,7 @@ for (const kind of rpcServerKinds) {
           t.equal(toId(put.header?.member_id), brains[i]?.status().memberId);
           for (const reader of clients) {
             const range = await reader.kv.Range({ key: key(`k${i}`) });
-            t.equal(textOf(range.kvs[0]?.value), `v${i}`, 'a read through any member sees the write');
+            t.equal(decodeUtf8(range.kvs[0]?.value), `v${i}`, 'a read through any member sees the write');
           }
         }
         const txn = await clients[1]?.kv.Txn({
@@ -54,7 +54,7 @@ for (const kind of rpcServerKinds) {
           success: [{ request_put: { key: key('t'), value: key('yes') } }, { request_range: { key: key('k1') } }],
         });
         t.equal(txn?.succeeded, true);
-        t.equal(textOf(txn?.responses[1]?.response_range?.kvs?.[0]?.value), 'v1');
+        t.equal(decodeUtf8(txn?.responses[1]?.response_range?.kvs?.[0]?.value), 'v1');
         const deleted = await clients[2]?.kv.DeleteRange({ key: key('k'), range_end: key('l'), prev_kv: true });
         t.equal(toSafeInteger(deleted?.deleted), 3);
         await until(() => new Set(brains.map((brain) => brain.status().revision)).size === 1);
@@ -155,8 +155,8 @@ t.test('a streamed range brings the same keys as a unary one, in chunks of one r
         await client.kv.DeleteRange({ key: key('s~') });
       }
       t.strictSame(
-        chunks.flatMap(({ kvs }) => (kvs ?? []).map((kv) => textOf(kv.key))),
-        whole.kvs.map((kv) => textOf(kv.key)),
+        chunks.flatMap(({ kvs }) => (kvs ?? []).map((kv) => decodeUtf8(kv.key))),
+        whole.kvs.map((kv) => decodeUtf8(kv.key)),
       );
       const last = chunks.pop();
       t.strictSame([last?.more, toSafeInteger(last?.count)], [whole.more, 95], `limit ${limit}`);
@@ -166,7 +166,7 @@ t.test('a streamed range brings the same keys as a unary one, in chunks of one r
     const byAge = { key: key('s'), range_end: key('t'), sort_target: etcdserverpb.RangeRequest.SortTarget.CREATE };
     const streamed: string[] = [];
     for await (const { range_response } of client.kv.RangeStream(byAge))
-      streamed.push(...(range_response?.kvs ?? []).map((kv) => textOf(kv.key)));
+      streamed.push(...(range_response?.kvs ?? []).map((kv) => decodeUtf8(kv.key)));
     t.strictSame(
       streamed,
       Array.from({ length: 95 }, (_, i) => `s${i}`),
@@ -202,7 +202,7 @@ t.test('leases: granted, kept alive and listed through a follower, revoked with 
     for await (const answer of follower.lease.LeaseKeepAlive(requests())) ttls.push(toSafeInteger(answer.TTL));
     t.strictSame(ttls, [10, 0], 'a keep-alive of an unknown lease answers 0');
     const left = await follower.lease.LeaseTimeToLive({ ID: lease, keys: true });
-    t.strictSame(left.keys.map(textOf), ['a', 'b']);
+    t.strictSame(left.keys.map(decodeUtf8), ['a', 'b']);
     t.equal(toSafeInteger(left.grantedTTL), 10);
     t.equal((await follower.lease.LeaseLeases({})).leases.length, 1);
     // Nobody keeps it alive any more.
@@ -227,7 +227,7 @@ t.test('a watch through a follower sees every change in order, and outlives a ch
     const watching = (async (): Promise<void> => {
       for await (const response of follower.watch.Watch(requests(), { signal: abort.signal })) {
         created ||= response.created;
-        for (const event of response.events) seen.push(`${textOf(event.kv?.key)}=${textOf(event.kv?.value)}`);
+        for (const event of response.events) seen.push(`${decodeUtf8(event.kv?.key)}=${decodeUtf8(event.kv?.value)}`);
       }
     })();
     markHandled(watching);
@@ -255,7 +255,7 @@ t.test('counters that many clients increment through all members lose nothing an
     const work = async (client: TestClient): Promise<void> => {
       for (let done = 0; done < rounds;) {
         const { kvs } = await client.kv.Range({ key: key('n') });
-        const now = Number(textOf(kvs[0]?.value) || '0');
+        const now = Number(decodeUtf8(kvs[0]?.value) || '0');
         const mod_revision = kvs[0]?.mod_revision ?? 0;
         const txn = await client.kv.Txn({
           compare: [{ key: key('n'), target: etcdserverpb.Compare.CompareTarget.MOD, mod_revision }],
@@ -264,12 +264,12 @@ t.test('counters that many clients increment through all members lose nothing an
         if (!txn.succeeded) continue;
         done++;
         const after = await client.kv.Range({ key: key('n') });
-        t.ok(Number(textOf(after.kvs[0]?.value)) > now, 'a read after an acknowledged write sees it or a later one');
+        t.ok(Number(decodeUtf8(after.kvs[0]?.value)) > now, 'a read after an acknowledged write sees it or a later one');
       }
     };
     await Promise.all([...clients, ...clients].map(work));
     for (const client of clients)
-      t.equal(textOf((await client.kv.Range({ key: key('n') })).kvs[0]?.value), String(6 * rounds));
+      t.equal(decodeUtf8((await client.kv.Range({ key: key('n') })).kvs[0]?.value), String(6 * rounds));
   });
 });
 

@@ -62,12 +62,12 @@ export interface Exploration {
 /** Tries all that can happen. */
 export function explore(rules: ChangeRules, bounds: Bounds): Exploration {
   const start: Situation = { ones: ids.map(() => fresh), decided: [] };
-  const known = new Set([textOf(start)]);
+  const known = new Set([formatSituation(start)]);
   const open = [start];
   for (let one = open.pop(); one; one = open.pop()) {
     for (const next of successors(one, rules, bounds)) {
       if (next === 'broken') return { breaks: true, situations: known.size };
-      const text = textOf(next);
+      const text = formatSituation(next);
       if (known.has(text)) continue;
       known.add(text);
       open.push(next);
@@ -224,7 +224,7 @@ function bitsOf(set: number): number {
 }
 
 /** One character for each number. */
-function textOf({ ones, decided }: Situation): string {
+function formatSituation({ ones, decided }: Situation): string {
   const numbers: number[] = [];
   const addLog = (log: readonly Entry[]): void => {
     numbers.push(log.length);

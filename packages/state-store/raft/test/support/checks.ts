@@ -87,10 +87,10 @@ export class Checks {
   /** All members have the same configuration at the same index, and raft the one of the state machine. */
   #configured(node: Node): void {
     const { index, config } = node.state.meta;
-    const text = textOf(config);
+    const text = formatConfig(config);
     const before = this.#configs.get(index) ?? text;
     expect(before === text, `${node.id} has "${text}" at ${index}, another has "${before}"`);
-    expect(textOf(node.raft.config) === text, `${node.id} loses its configuration at ${index}`);
+    expect(formatConfig(node.raft.config) === text, `${node.id} loses its configuration at ${index}`);
     this.#configs.set(index, text);
   }
 
@@ -112,7 +112,7 @@ export class Checks {
 const texts = new WeakMap<Config, string>();
 
 /** A configuration is compared after each entry, and changes seldom. */
-function textOf(config: Config): string {
+function formatConfig(config: Config): string {
   const text = texts.get(config) ?? renderConfig(config);
   texts.set(config, text);
   return text;

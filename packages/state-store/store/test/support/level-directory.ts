@@ -41,7 +41,7 @@ export async function openingOf(directory: string): Promise<Opening> {
     const snapshot = database.snapshot();
     const rows: string[] = [];
     try {
-      for await (const row of snapshot.rows()) rows.push(textOf(row));
+      for await (const row of snapshot.rows()) rows.push(formatRow(row));
     } finally {
       await snapshot.close();
       await database.close();
@@ -58,7 +58,7 @@ export function isRejection(found: Opening, words: string): boolean {
   return found.code === 'STATE_DAMAGED' && found.message.includes(words) && /Replace this member/.test(found.message);
 }
 
-function textOf({ key, value }: Row): string {
+function formatRow({ key, value }: Row): string {
   return `${Buffer.from(key).toString()}=${Buffer.from(value).toString()}`;
 }
 

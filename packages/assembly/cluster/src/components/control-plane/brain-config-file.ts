@@ -73,7 +73,7 @@ export function flagsOfConfigFile(file: string, table: OptionTable): readonly st
       }
       const flag = section === '' ? key : sections[section]?.[key];
       const option = flag === undefined ? undefined : table[flag];
-      const text = textOf(value, { isDuration: option?.placeholder === 'DURATION' });
+      const text = toFlagValue(value, { isDuration: option?.placeholder === 'DURATION' });
       if (!option) problems.push(`unknown key ${path}`);
       else if (text === undefined) problems.push(`${path} is not a single value`);
       else flags.push(`--${flag}=${text}`);
@@ -94,7 +94,7 @@ function contentOf(file: string): string {
 }
 
 /** Returns a value in the form that its flag takes. A duration without a unit is in nanoseconds, as in Go. */
-function textOf(value: unknown, { isDuration }: { readonly isDuration: boolean }): string | undefined {
+function toFlagValue(value: unknown, { isDuration }: { readonly isDuration: boolean }): string | undefined {
   if (Array.isArray(value)) return value.every((item) => !isRecord(item)) ? value.map(String).join(',') : undefined;
   if (typeof value === 'number' && isDuration) return `${value}ns`;
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'

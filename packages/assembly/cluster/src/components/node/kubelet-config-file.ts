@@ -69,7 +69,7 @@ export function readKubeletConfig(file: string): KubeletConfig {
     if (value === null || value === '0s') return;
     if (flag !== undefined) {
       const isPath = pathFields.test(field) && typeof value === 'string' && value !== '';
-      flags.push(`--${flag}=${isPath ? resolve(dirname(file), value) : textOf(field, value)}`);
+      flags.push(`--${flag}=${isPath ? resolve(dirname(file), value) : toFlagValue(field, value)}`);
     } else if (isRecord(value)) {
       for (const [key, inner] of Object.entries(value)) read(`${field}.${key}`, inner);
     } else if (!isImplied(field, value)) unsupported.push(field);
@@ -94,7 +94,7 @@ function isImplied(field: string, value: unknown): boolean {
   return field === 'authentication.webhook.enabled' ? value === true : value === 0 || value === '0' || value === '';
 }
 
-function textOf(field: string, value: unknown): string {
+function toFlagValue(field: string, value: unknown): string {
   if (!isRecord(value)) return String(value);
   const separator = field === 'evictionHard' || field === 'evictionSoft' ? '<' : '=';
   return Object.entries(value)

@@ -147,7 +147,7 @@ export function requestedCertificate(request: string): RequestedCertificate | un
       .map(({ content }) => elements(content));
     const partsOf = (type: number): readonly string[] => {
       const id = Buffer.from([0x55, 0x04, type]);
-      return parts.flatMap(([key, value]) => (key?.content.equals(id) && value ? [textOf(value)] : []));
+      return parts.flatMap(([key, value]) => (key?.content.equals(id) && value ? [decodeAsn1String(value)] : []));
     };
     const names = attributes ? alternativeNames(attributes) : [];
     const namesOf = (wanted: number): readonly Buffer[] =>
@@ -195,7 +195,7 @@ function addressText(bytes: Buffer): string {
   return (bytes.toString('hex').match(/.{4}/gu) ?? []).join(':');
 }
 
-function textOf({ tag, content }: Element): string {
+function decodeAsn1String({ tag, content }: Element): string {
   if (tag !== bmpString || content.length % 2 !== 0) return content.toString();
   return Buffer.from(content).swap16().toString('utf16le');
 }

@@ -29,18 +29,18 @@ export interface Answer {
 type Json = Readonly<Record<string, unknown>>;
 
 const isText = (value: unknown): value is string => typeof value === 'string';
-const textOf = (value: unknown): string => (isText(value) ? value : '');
+const stringOrEmpty = (value: unknown): string => (isText(value) ? value : '');
 
 /** Only v1 answers must state their kind, version and uid. @throws Error */
 function checkLabelled(review: Json, response: Json, uid: string): void {
-  const got = `${textOf(review['apiVersion'])}, Kind=${textOf(review['kind'])}`;
+  const got = `${stringOrEmpty(review['apiVersion'])}, Kind=${stringOrEmpty(review['kind'])}`;
   const wanted = 'admission.k8s.io/v1, Kind=AdmissionReview';
   if (got !== wanted) throw new Error(`expected webhook response of ${wanted}, got ${got}`);
   if (response['uid'] !== uid) {
     throw new Error(`expected response.uid=${JSON.stringify(uid)}, got ${JSON.stringify(response['uid'] ?? '')}`);
   }
   const { patch, patchType } = response;
-  if (textOf(patch) === '') return;
+  if (stringOrEmpty(patch) === '') return;
   if (patchType === undefined) throw new Error('webhook returned response.patch but not response.patchType');
   if (patchType !== 'JSONPatch')
     throw new Error(`webhook returned invalid response.patchType of ${JSON.stringify(patchType)}`);
@@ -56,7 +56,7 @@ function readAnswer(review: unknown, { version, uid }: { readonly version: strin
   return {
     isAllowed: response['allowed'] === true,
     status: isRecord(status) ? (status as Partial<Status>) : {},
-    patch: Buffer.from(textOf(response['patch']), 'base64').toString(),
+    patch: Buffer.from(stringOrEmpty(response['patch']), 'base64').toString(),
     warnings: Array.isArray(warnings) ? warnings.filter(isText) : [],
     annotations: Object.fromEntries(
       Object.entries(annotations).filter((entry): entry is [string, string] => isText(entry[1])),

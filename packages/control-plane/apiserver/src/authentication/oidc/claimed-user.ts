@@ -15,7 +15,7 @@ export function claimedUser(claims: JWTPayload, settings: PlainClaims): User {
 export function checkClaims(claims: JWTPayload, required: PlainClaims['requiredClaims']): void {
   for (const [claim, wanted] of Object.entries(required)) {
     if (!(claim in claims)) throw new Error(`oidc: required claim ${claim} not present in ID token`);
-    const value = textOf(claims[claim], `oidc: parse claim ${claim}`);
+    const value = requireString(claims[claim], `oidc: parse claim ${claim}`);
     if (value !== wanted) {
       throw new Error(`oidc: required claim ${claim} value does not match. Got = ${value}, want = ${wanted}`);
     }
@@ -28,7 +28,7 @@ export function userName(
 ): string {
   const problem = `oidc: parse username claims ${JSON.stringify(usernameClaim)}`;
   if (!(usernameClaim in claims)) throw new Error(`${problem}: claim not present`);
-  const name = textOf(claims[usernameClaim], problem);
+  const name = requireString(claims[usernameClaim], problem);
   const { email_verified: isVerified = true } = claims;
   if (usernameClaim === 'email' && isVerified !== true) {
     if (isVerified === false) throw new Error('oidc: email not verified');
@@ -50,11 +50,11 @@ export function groupsOf(
   }
   const value = claims[groupsClaim];
   const problem = `oidc: parse groups claim ${JSON.stringify(groupsClaim)}`;
-  const groups = Array.isArray(value) ? value.map((one) => textOf(one, problem)) : [textOf(value, problem)];
+  const groups = Array.isArray(value) ? value.map((one) => requireString(one, problem)) : [requireString(value, problem)];
   return groups.map((group) => groupsPrefix + group);
 }
 
-function textOf(value: unknown, problem: string): string {
+function requireString(value: unknown, problem: string): string {
   if (typeof value === 'string') return value;
   throw new Error(`${problem}: ${misfit(value, 'string')}`);
 }

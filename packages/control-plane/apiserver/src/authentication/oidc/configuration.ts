@@ -155,13 +155,13 @@ function userOf(payload: JWTPayload, config: ProviderConfig): User {
   }
   const { prefix: usernamePrefix = '' } = username;
   const name = username.expression
-    ? textOf(ask(username.expression), 'username')
+    ? requireString(ask(username.expression), 'username')
     : userName(payload, { usernameClaim: username.claim, usernamePrefix });
   if (name === '') throw new Error('oidc: the username is empty');
   const own = groups?.expression
     ? textsOf(ask(groups.expression), 'groups')
     : groupsOf(payload, { groupsClaim: groups?.claim ?? '', groupsPrefix: groups?.prefix ?? '' });
-  const uidText = uid && textOf(uid.expression ? ask(uid.expression) : readAny(payload[uid.claim]), 'uid');
+  const uidText = uid && requireString(uid.expression ? ask(uid.expression) : readAny(payload[uid.claim]), 'uid');
   const facts = extra
     .map(({ key, valueExpression }) => [key, textsOf(ask(valueExpression), `extra ${key}`)] as const)
     .filter(([, values]) => values.length > 0);
@@ -180,7 +180,7 @@ function check(holds: Value, { source }: Program, message: string): void {
   if (holds !== true) throw new Error(`oidc: ${message === '' ? `the rule '${source}' does not hold` : message}`);
 }
 
-function textOf(value: Value, what: string): string {
+function requireString(value: Value, what: string): string {
   if (typeof value === 'string') return value;
   throw new Error(`oidc: the ${what} is not a string`);
 }
@@ -188,6 +188,6 @@ function textOf(value: Value, what: string): string {
 /** Accepts a list of strings or a single string. An empty string and null give an empty list. */
 function textsOf(value: Value, what: string): readonly string[] {
   if (value === null || value === '') return [];
-  if (typeof value !== 'object' || !('kind' in value) || value.kind !== 'list') return [textOf(value, what)];
-  return Array.from({ length: value.size }, (_, i) => textOf(value.at(i), what));
+  if (typeof value !== 'object' || !('kind' in value) || value.kind !== 'list') return [requireString(value, what)];
+  return Array.from({ length: value.size }, (_, i) => requireString(value.at(i), what));
 }

@@ -27,7 +27,7 @@ export function variableFromFile(
   if (volume === undefined) throw new OperatingError('CONTAINER_CONFIG', `cannot find volume "${volumeName}"`);
   let value: string | undefined;
   try {
-    value = withResolved(volume, path, ({ pinned }) => pinned && valueIn(textOf(pinned), key));
+    value = withResolved(volume, path, ({ pinned }) => pinned && valueIn(readRegularFile(pinned), key));
   } catch (error) {
     const message = `couldn't parse env file "${path}": ${messageOf(error)}`;
     throw new OperatingError('CONTAINER_CONFIG', message, { cause: error });
@@ -36,7 +36,7 @@ export function variableFromFile(
   throw new OperatingError('CONTAINER_CONFIG', `environment variable key "${key}" not found in file "${path}"`);
 }
 
-function textOf(path: string): string {
+function readRegularFile(path: string): string {
   if (!statSync(path).isFile()) throw new OperatingError('CONTAINER_CONFIG', 'it is not a regular file');
   const [fd, bytes] = [openSync(path, 'r'), Buffer.allocUnsafe(fileMaxBytes + 1)];
   try {
