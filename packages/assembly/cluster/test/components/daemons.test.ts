@@ -1,4 +1,4 @@
-/** One real cluster in this process, with its control plane, a DNS server and the add-ons. Its ports are fixed, so it has a network of its own. */
+/** One real cluster in this process, with every standard component and add-on. Its ports are fixed, so it has a network of its own. */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -15,10 +15,11 @@ import {
   validatingAdmissionPolicyBindings,
 } from '@flotilla/api';
 import { silentLogger, systemClock, systemRandomness } from '@flotilla/base';
-import { createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { startEphemeralCluster } from '../../dist/assembly/ephemeral-cluster.js';
 import { readImageServers } from '../../dist/components/node/image-servers.js';
+import { reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
 import * as cluster from '../../dist/index.js';
 import { followElections, observeCluster } from '../../dist/observe/index.js';
 import { componentContext, createPod, eventually, mergePatch } from '../support/bench.ts';
@@ -200,6 +201,61 @@ async function checkMonitoring(t: Test, { start, state, logger }: Cluster): Prom
   t.equal(await fetchSecurely(9153, '/healthz'), 'closed');
 }
 
+async function checkNode(t: Test, { start, state, admin, logger }: Cluster): Promise<void> {
+  const directory = createDirectory(t, {
+    config: JSON.stringify({
+      apiVersion: 'kubelet.config.k8s.io/v1beta1',
+      kind: 'KubeletConfiguration',
+      maxPods: 7,
+      other: 1,
+    }),
+  });
+  const flags = `kubelet --hostname-override=n --root-dir=${state.node('n')} --client-ca-file=${state.pki}/ca.crt --config=${directory}/config --runtime=process --node-ip=127.0.0.1 --pod-cidr=127.40.0.0/24`;
+  t.match(await describeFailure(start(`${flags} --resolv-conf=/none`)), 'INVALID_OPTIONS: --resolv-conf: ENOENT');
+  logger.take();
+  const kubelet = await start(
+    `${flags} --node-labels=a=b --shutdown-grace-period=9s --shutdown-grace-period-critical-pods=3s`,
+  );
+  t.strictSame(logger.take()[0], ['warn', 'ignoring unsupported fields of --config', { fields: 'other' }]);
+  t.strictSame(
+    [kubelet.shutdownMs, kubelet.prepareToClose, await fetchText('http://127.0.0.1:10248/healthz')],
+    [9_000, undefined, 'ok'],
+  );
+  t.hasStrict(await admin.api.resource(nodes).get({ name: 'n' }), {
+    metadata: { labels: { a: 'b' } },
+    status: { capacity: { pods: '7' } },
+  });
+  t.strictSame(
+    [await fetchSecurely(10250, '/pods'), await fetchSecurely(10250, '/pods', adminCredential(state))],
+    [401, 200],
+  );
+  await kubelet.close?.();
+  t.strictSame(
+    [await fetchText('http://127.0.0.1:10248/healthz'), await fetchSecurely(10250, '/pods')],
+    ['closed', 'closed'],
+  );
+  const runtime = await reopenRuntime(state.node('n'), silentLogger);
+  t.ok(runtime, 'the runtime of pods that are kept can be opened again');
+  await runtime?.close();
+  const stopping = await start(
+    `${flags} --stop-pods-on-exit --healthz-port=0 --authorization-mode=AlwaysAllow --anonymous-auth`,
+  );
+  t.strictSame([typeof stopping.prepareToClose, await fetchSecurely(10250, '/pods')], ['function', 200]);
+  await stopping.close?.();
+
+  const proxy = await start(
+    'proxy --hostname-override=n --proxy-mode=userspace --probe-nodes --health-address=127.0.0.1:9000',
+  );
+  const ingress = await start('ingress --address=127.0.0.1 --http-port=8000 --https-port=8443');
+  t.strictSame(
+    [Boolean(proxy.shared?.suspects), ingress.shared, await fetchText('http://127.0.0.1:9000/readyz')],
+    [true, undefined, 'ok'],
+  );
+  t.match(sh('ss -Hltn'), '127.41.0.77:8080');
+  await Promise.all([proxy.close?.(), ingress.close?.()]);
+  t.notMatch(sh('ss -Hltn'), /:8080\b/);
+}
+
 async function checkAddons(t: Test, { admin: { api } }: Cluster): Promise<void> {
   const list = async (type: typeof leases) => (await api.resource(type).list({})).items;
   const names = async (type: object) =>
@@ -228,6 +284,7 @@ void t.test('a cluster of the standard components', onOwnMachine('ss'), async (t
   const running = await startCluster(t);
   await t.test('its control plane schedules pods, and can be observed', (t) => checkControlPlane(t, running));
   await t.test('daemons serve health and metrics to those who may read them', (t) => checkMonitoring(t, running));
+  await t.test('kubelet, proxy and ingress controller serve until they are closed', (t) => checkNode(t, running));
   await t.test('add-ons install their objects and lead, and the hub is unregistered when it is disabled', (t) =>
     checkAddons(t, running),
   );
